@@ -176,10 +176,15 @@ def build_document(files, version):
                 if not method.client_streaming:
                     text = comments.of(SERVICE, i, SERVICE_METHOD, j)
                     paths[f"/{PACKAGE}.{service.name}/{method.name}"] = path_item(service.name, method, text)
+    string = {"type": "string"}
+    detail = {
+        "type": "object",
+        "properties": {"type": string, "value": string, "debug": reference(f".{PACKAGE}.OutcomeDetail")},
+    }
     error = {
         "type": "object",
         "required": ["code"],
-        "properties": {"code": {"type": "string"}, "message": {"type": "string"}},
+        "properties": {"code": string, "message": string, "details": {"type": "array", "items": detail}},
     }
     return {
         "openapi": "3.1.0",
@@ -193,7 +198,7 @@ def build_document(files, version):
         "tags": tags,
         "paths": paths,
         "components": {
-            "schemas": select_schemas(paths, schemas),
+            "schemas": select_schemas({**paths, "error": error}, schemas),
             "responses": {
                 "Error": {"description": "The request failed.", "content": {"application/json": {"schema": error}}}
             },

@@ -13,14 +13,17 @@
 #include "client/lib/call.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/limits.h"
 #include "client/lib/api.h"
-#include "net/grpc/grpc_trace.h"
 #include "client/lib/reserved.h"
+#include "net/grpc/grpc_detail.h"
+#include "net/grpc/grpc_trace.h"
+#include "proto/api/error_outcome.h"
 
 #define TIMEOUT_DEFAULT_MS 10000
 /* An attempt is normally limited to half of the call's remaining time, but never to less than this minimum. */
@@ -62,6 +65,16 @@ static void call_unref(struct lapse_call *call)
 }
 
 /* --- Outcomes ----------------------------------------------------------------------------------------------------- */
+
+bool lapse_error_get_outcome(const struct lapse_error *error, enum lapse_outcome *outcome, uint64_t *barrier_id)
+{
+    if (!error_has_outcome(error))
+        return false;
+    *outcome = (enum lapse_outcome)error_get_outcome(error);
+    if (barrier_id != NULL)
+        *barrier_id = error_get_barrier(error);
+    return true;
+}
 
 static void result_free(struct lapse_call *call)
 {
@@ -140,12 +153,45 @@ static void on_message(struct grpc_request *request, struct slice message)
         call->callback.deliver_message(call->callback.each, call->callback.arg, result);
 }
 
-/* Returns true if the error is a revocation's response that lists the enforcement points that have not confirmed yet
- * (grants.proto), and false for an ordinary timeout. */
-static bool is_pending_revocation(enum lapse_code code, const char *message)
+/* Adds the outcome to an error from a node of 0.7.0, which has it only in the message. */
+static void parse_legacy_outcome(struct lapse_error *error)
 {
-    static const char pending[] = "PENDING: ";
-    return code == LAPSE_DEADLINE_EXCEEDED && strncmp(message, pending, sizeof pending - 1) == 0;
+    static const struct {
+        enum lapse_code code;
+        const char *prefix;
+        enum lapse_outcome outcome;
+    } forms[] = {{LAPSE_DEADLINE_EXCEEDED, "PENDING: ", LAPSE_OUTCOME_PENDING},
+                 {LAPSE_ABORTED, "NOT ENDED: ", LAPSE_OUTCOME_NOT_ENDED},
+                 {LAPSE_ABORTED, "FAILED: ", LAPSE_OUTCOME_FAILED}};
+    /* The middle of the message has text from enforcement points, so read the ID only at its start or its end. */
+    const char *advice = strrchr(error->message, ':');
+    uint64_t barrier_id = 0;
+    if (sscanf(error->message, "PENDING: %*s at revision %19" SCNu64, &barrier_id) != 1 && advice != NULL)
+        (void)sscanf(advice, ": see `lapse barrier %19" SCNu64, &barrier_id);
+    for (size_t i = 0; i < ARRAY_LEN(forms); i++)
+        if (error->code == forms[i].code && slice_starts_with(slice_str(error->message), slice_str(forms[i].prefix)))
+            error_set_outcome(error, forms[i].outcome, barrier_id);
+}
+
+/* Fails the call with the node's status, or with a timeout if the node has not responded with an outcome. */
+static void finish_failed(struct lapse_call *call, const struct grpc_request *request, enum lapse_code code,
+                          const char *message)
+{
+    struct lapse_outcome_detail detail;
+    struct lapse_error error;
+    struct slice bytes;
+    (void)lapse_fail(&error, code, "%s", message);
+    if (grpc_request_find_detail(request, OUTCOME_DETAIL_TYPE, &bytes) &&
+        lapse_is_ok(codec_decode(&schema_outcome_detail, bytes, &detail, NULL))) {
+        error_set_outcome(&error, detail.outcome, detail.barrier_id);
+        codec_release(&schema_outcome_detail, &detail);
+    } else {
+        parse_legacy_outcome(&error);
+    }
+    if (code == LAPSE_DEADLINE_EXCEEDED && !error_has_outcome(&error))
+        finish_late(call);
+    else
+        finish_call(call, &error);
 }
 
 /* Returns true for the errors with which nodes up to 0.7.0 reject a call during a leader or membership change.
@@ -163,7 +209,8 @@ static bool is_legacy_leader_error(enum lapse_code code, const char *message)
     return false;
 }
 
-static void finish_attempt(struct lapse_call *call, enum lapse_code code, const char *message)
+static void finish_attempt(struct lapse_call *call, const struct grpc_request *request, enum lapse_code code,
+                           const char *message)
 {
     if (call->client->ending)
         finish_with(call, LAPSE_CANCELLED, "the client was freed");
@@ -173,8 +220,8 @@ static void finish_attempt(struct lapse_call *call, enum lapse_code code, const 
         finish_with(call, LAPSE_INTERNAL,
                     call->last_error.code == LAPSE_INTERNAL ? call->last_error.message
                                                             : "the node's response has no result");
-    else if (code == LAPSE_DEADLINE_EXCEEDED && !is_pending_revocation(code, message))
-        finish_late(call);
+    else if (code != LAPSE_OK)
+        finish_failed(call, request, code, message);
     else
         finish_with(call, code, message);
 }
@@ -215,7 +262,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
         (void)lapse_fail(&call->last_error, code, "%s: %s", link_connection_endpoint(call->connection), message);
         client_retry(client, &call->pending, call->connection);
     } else {
-        finish_attempt(call, code, message);
+        finish_attempt(call, request, code, message);
     }
     client_process_queue(client); /* The connection has capacity for another call. */
 }

@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "net/grpc/grpc_detail.h"
 #include "net/grpc/grpc_http.h"
 #include "net/grpc/grpc_trace.h"
 #include "net/grpc/limits.h"
@@ -71,6 +72,7 @@ void grpc_call_free(struct grpc_call *call)
     LIST_REMOVE(call, link);
     connection->n_calls--;
     free(call->status_text);
+    free(call->status_details);
     free(call);
 }
 
@@ -87,15 +89,22 @@ void grpc_call_free(struct grpc_call *call)
 static const char *const status_digits[] = {"0", "1",  "2",  "3",  "4",  "5",  "6",  "7", "8",
                                             "9", "10", "11", "12", "13", "14", "15", "16"};
 
-/* Fills in grpc-status and, if there is a message, grpc-message. Returns the number of fields. */
-static size_t status_fields(const struct grpc_call *call, nghttp2_nv fields[2])
+#define STATUS_FIELDS 3
+
+/* Fills in the status, and its message and details if it has them. Returns the number of fields. */
+static size_t status_fields(const struct grpc_call *call, nghttp2_nv fields[STATUS_FIELDS])
 {
-    fields[0] = CONSTANT_FIELD("grpc-status", status_digits[call->status]);
-    if (call->status_text == NULL)
-        return 1;
-    fields[1] = CONSTANT_FIELD("grpc-message", call->status_text);
-    fields[1].flags = NGHTTP2_NV_FLAG_NO_COPY_NAME;
-    return 2;
+    size_t n = 0;
+    fields[n++] = CONSTANT_FIELD("grpc-status", status_digits[call->status]);
+    if (call->status_text != NULL) {
+        fields[n] = CONSTANT_FIELD("grpc-message", call->status_text);
+        fields[n++].flags = NGHTTP2_NV_FLAG_NO_COPY_NAME;
+    }
+    if (call->status_details != NULL) {
+        fields[n] = CONSTANT_FIELD(GRPC_DETAILS_KEY, call->status_details);
+        fields[n++].flags = NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_INDEX;
+    }
+    return n;
 }
 
 static void check_submission(struct grpc_call *call, int result)
@@ -109,7 +118,7 @@ static void check_submission(struct grpc_call *call, int result)
 /* Submits the status as trailers after the messages. HEADERS frames are not subject to flow control. */
 static int submit_status(struct grpc_call *call)
 {
-    nghttp2_nv fields[2];
+    nghttp2_nv fields[STATUS_FIELDS];
     size_t n = status_fields(call, fields);
     return nghttp2_submit_trailer(call->connection->h2.session, call->stream_id, fields, n);
 }
@@ -165,8 +174,8 @@ void grpc_call_begin_response(struct grpc_call *call, nghttp2_nv fields[GRPC_RES
 static void send_status_only(struct grpc_call *call)
 {
     char id[ID_TEXT_SIZE];
-    nghttp2_nv fields[6] = {CONSTANT_FIELD(":status", "200"), CONSTANT_FIELD("content-type", "application/grpc"),
-                            id_field(call, id)};
+    nghttp2_nv fields[4 + STATUS_FIELDS] = {CONSTANT_FIELD(":status", "200"),
+                                            CONSTANT_FIELD("content-type", "application/grpc"), id_field(call, id)};
     size_t n = 3 + status_fields(call, fields + 3);
     if (call->bad_encoding)
         fields[n++] = CONSTANT_FIELD("grpc-accept-encoding", "identity");
@@ -218,13 +227,21 @@ static bool is_usable(const struct grpc_call *call)
 
 void grpc_call_finish(struct grpc_call *call, enum lapse_code code, const char *message)
 {
+    grpc_call_finish_with_detail(call, code, message, NULL);
+}
+
+void grpc_call_finish_with_detail(struct grpc_call *call, enum lapse_code code, const char *message,
+                                  const struct grpc_detail *detail)
+{
     if (!is_usable(call))
         return;
     set_status(call, code, message);
+    if (detail != NULL && call->http == NULL)
+        call->status_details = grpc_details_encode(call->status, message, detail);
     call->reset_after =
         call->reset_after || (call->method != NULL && call->method->client_streams && !call->request_done);
     if (call->http != NULL)
-        grpc_http_finish(call, message);
+        grpc_http_finish(call, message, detail);
     else if (call->outbox.count > 0)
         continue_response(call);
     else if (call->is_responding)

@@ -75,6 +75,7 @@ struct grpc_call {
     struct grpc_http *http; /* State of a plain HTTP call (grpc_http.h), or NULL for gRPC. */
     enum lapse_code status;
     char *status_text;             /* Percent-encoded status message, or NULL. */
+    char *status_details;          /* The value of the trailer GRPC_DETAILS_KEY, or NULL. */
     int64_t waited_ms;             /* Queuing delay that the application has reported. */
     char id[LIMIT_REQUEST_ID + 1]; /* Empty until it is set or generated. */
 };

@@ -180,7 +180,7 @@ bool grpc_http_send(struct grpc_call *call, struct slice message)
     return more;
 }
 
-void grpc_http_finish(struct grpc_call *call, const char *message)
+void grpc_http_finish(struct grpc_call *call, const char *message, const struct grpc_detail *detail)
 {
     bool streams = call->method != NULL && call->method->server_streams;
     bool has_begun = call->is_responding || (streams && call->status == LAPSE_OK);
@@ -190,7 +190,7 @@ void grpc_http_finish(struct grpc_call *call, const char *message)
         struct buf bytes;
         buf_init(&bytes, SIZE_MAX);
         lapse_result written = transcoder_of(call)->end(&call->http->request, has_begun, call->status,
-                                                        message == NULL ? "" : message, &bytes);
+                                                        message == NULL ? "" : message, detail, &bytes);
         CHECK(lapse_is_ok(written));
         (void)queue_bytes(call, &bytes);
     }

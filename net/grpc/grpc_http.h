@@ -32,8 +32,8 @@ bool grpc_http_read(struct grpc_call *call);
 
 /* Converts and queues a response message. Returns false if the queue is now full. */
 bool grpc_http_send(struct grpc_call *call, struct slice message);
-/* Completes the response after the call's status has been set. */
-void grpc_http_finish(struct grpc_call *call, const char *message);
+/* Completes the response after the call's status has been set. `detail` may be NULL. */
+void grpc_http_finish(struct grpc_call *call, const char *message, const struct grpc_detail *detail);
 
 int64_t grpc_http_due_ms(const struct grpc_call *call);
 void grpc_http_send_keepalive(struct grpc_call *call, int64_t now_ms);

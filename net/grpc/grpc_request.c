@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "net/grpc/grpc_detail.h"
 #include "net/grpc/grpc_trace.h"
 #include "net/grpc/limits.h"
 
@@ -21,6 +22,7 @@ struct grpc_request *grpc_request_new(struct grpc_channel *channel, const struct
     grpc_inbox_init(&request->inbox, channel->options.message_in_max);
     grpc_outbox_init(&request->outbox);
     buf_init(&request->held, SIZE_MAX); /* The stream's flow control window bounds the size of this buffer. */
+    buf_init(&request->details, LIMIT_HEADER_BYTES);
     LIST_INSERT_HEAD(&channel->requests, request, link);
     channel->n_requests++;
     return request;
@@ -36,6 +38,7 @@ void grpc_request_free(struct grpc_request *request)
     grpc_outbox_clear(&request->outbox);
     buf_free(&request->held);
     free(request->status_text);
+    buf_free(&request->details);
     free(request->id);
     free(request);
 }
@@ -216,6 +219,8 @@ void grpc_request_on_header(struct grpc_request *request, struct slice name, str
         request->has_status = true;
     } else if (equals_string(name, "grpc-message")) {
         set_text(&request->status_text, value);
+    } else if (equals_string(name, GRPC_DETAILS_KEY)) {
+        grpc_details_decode(value, &request->details);
     } else if (equals_string(name, GRPC_REQUEST_ID_KEY)) {
         set_text(&request->id, value);
     }
@@ -352,6 +357,11 @@ void grpc_request_pause(struct grpc_request *request, bool paused)
 const char *grpc_request_id(const struct grpc_request *request)
 {
     return request->id;
+}
+
+bool grpc_request_find_detail(const struct grpc_request *request, const char *type, struct slice *value)
+{
+    return grpc_details_find(buf_slice(&request->details), type, value);
 }
 
 void *grpc_request_owner(const struct grpc_request *request)

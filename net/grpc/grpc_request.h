@@ -53,9 +53,10 @@ struct grpc_request {
     int64_t deadline_ms;
     struct grpc_inbox inbox;
     struct grpc_outbox outbox;
-    struct buf held;   /* Bytes that were received while the request was paused. */
-    char *status_text; /* Decoded grpc-message, or NULL. */
-    char *id;          /* The server's request ID, or NULL. */
+    struct buf held;    /* Bytes that were received while the request was paused. */
+    char *status_text;  /* Decoded grpc-message, or NULL. */
+    struct buf details; /* The encoded google.rpc.Status, or empty. */
+    char *id;           /* The server's request ID, or NULL. */
 };
 
 struct grpc_request *grpc_request_new(struct grpc_channel *channel, const struct grpc_request_handler *handler,

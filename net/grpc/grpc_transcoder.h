@@ -10,6 +10,7 @@
 #ifndef LAPSE_NET_GRPC_GRPC_TRANSCODER_H
 #define LAPSE_NET_GRPC_GRPC_TRANSCODER_H
 
+#include "net/grpc/grpc_detail.h"
 #include "net/grpc/grpc_server.h"
 
 #define GRPC_HTTP_HEADERS 8
@@ -44,7 +45,7 @@ struct grpc_transcoder {
     lapse_result (*write)(const struct grpc_http_request *request, struct slice message, struct buf *out);
     /* Appends the final bytes to `out`: the end of a stream that has begun, or the error body if `code` is not OK. */
     lapse_result (*end)(const struct grpc_http_request *request, bool has_begun, enum lapse_code code,
-                        const char *message, struct buf *out);
+                        const char *message, const struct grpc_detail *detail, struct buf *out);
     /* Returns the HTTP status and headers for a response that begins now. If `code` is OK, a message follows. */
     struct grpc_http_head (*head)(const struct grpc_http_request *request, enum lapse_code code);
 };

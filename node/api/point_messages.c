@@ -12,6 +12,7 @@
 #include "node/core/core_refusals.h"
 #include "node/limits.h"
 #include "proto/api/codec.h"
+#include "proto/api/normalize.h"
 #include "proto/preview.h"
 #include "store/operations/command_validate.h"
 
@@ -552,8 +553,7 @@ static const struct {
     lapse_result (*handle)(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                            struct lapse_error *error);
     bool any_time; /* The point may send this message before it has received Registered. */
-    /* Used instead of `handle` for a message that is written to the Raft log without being decoded and encoded
-     * again. */
+    /* Used instead of `handle` for a message whose canonical encoding is written to the Raft log. */
     lapse_result (*handle_encoded)(struct point_stream *stream, struct slice bytes, struct lapse_error *error);
 } handlers[] = {
     [lapse_v1_SubscribeRequest_registration_tag] = {handle_registration, .any_time = true},
@@ -567,6 +567,18 @@ static const struct {
     [lapse_v1_SubscribeRequest_refusal_tag] = {handle_refusal},
     [lapse_v1_SubscribeRequest_goodbye_tag] = {handle_deregister, .any_time = true},
 };
+
+static lapse_result handle_normalized(struct point_stream *stream, pb_size_t kind, struct slice bytes,
+                                      struct lapse_error *error)
+{
+    const struct schema_message *type = schema_find_message(slice_str("lapse.v1.SubscribeRequest"));
+    struct buf canonical;
+    lapse_result result = proto_normalize(type, bytes, NORMALIZE_LENIENT, &canonical, error);
+    if (lapse_is_ok(result))
+        result = handlers[kind].handle_encoded(stream, buf_slice(&canonical), error);
+    buf_free(&canonical);
+    return result;
+}
 
 void point_handle(struct point_stream *stream, struct slice bytes)
 {
@@ -591,7 +603,7 @@ void point_handle(struct point_stream *stream, struct slice bytes)
         result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT,
                             "wait for the `registered` response before sending other messages");
     if (lapse_is_ok(result))
-        result = handlers[kind].handle == NULL ? handlers[kind].handle_encoded(stream, bytes, &error)
+        result = handlers[kind].handle == NULL ? handle_normalized(stream, kind, bytes, &error)
                                                : handlers[kind].handle(stream, &message, &error);
     if (lapse_is_ok(result))
         return;

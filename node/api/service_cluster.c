@@ -289,13 +289,13 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/SetTime", CORE_COMMIT, prepare_set_time),
     UNARY_METHOD("/lapse.v1.Cluster/Find", CORE_FIND, prepare_find),
     UNARY_METHOD("/lapse.v1.Cluster/ListRoles", CORE_ROLES, prepare_list_roles),
-    UNARY_METHOD("/lapse.v1.Cluster/TransferLeadership", CORE_TRANSFER, prepare_transfer),
+    UNARY_METHOD("/lapse.v1.Cluster/TransferLeadership", CORE_TRANSFER, prepare_transfer, .is_strict = true),
     UNARY_METHOD("/lapse.v1.Cluster/Prefer", CORE_PREFER, prepare_prefer),
-    UNARY_METHOD("/lapse.v1.Cluster/AddNode", CORE_ADD_NODE, prepare_add_node),
-    UNARY_METHOD("/lapse.v1.Cluster/RemoveNode", CORE_REMOVE_NODE, prepare_remove_node),
+    UNARY_METHOD("/lapse.v1.Cluster/AddNode", CORE_ADD_NODE, prepare_add_node, .is_strict = true),
+    UNARY_METHOD("/lapse.v1.Cluster/RemoveNode", CORE_REMOVE_NODE, prepare_remove_node, .is_strict = true),
     UNARY_METHOD("/lapse.v1.Cluster/Backup", CORE_BACKUP, prepare_backup),
-    UNARY_METHOD("/lapse.v1.Cluster/ConfirmBackup", CORE_BACKUP_CONFIRM, prepare_confirm_backup),
-    UNARY_METHOD("/lapse.v1.Cluster/Upgrade", CORE_UPGRADE, prepare_upgrade),
+    UNARY_METHOD("/lapse.v1.Cluster/ConfirmBackup", CORE_BACKUP_CONFIRM, prepare_confirm_backup, .is_strict = true),
+    UNARY_METHOD("/lapse.v1.Cluster/Upgrade", CORE_UPGRADE, prepare_upgrade, .is_strict = true),
 };
 
 const struct grpc_method *service_cluster_methods(size_t *n)

@@ -26,13 +26,13 @@ struct follow {
     struct admission_entry *entry;
 };
 
-static void finish_follow(struct follow *follow, enum lapse_code code, const char *message)
+static void finish_follow(struct follow *follow, const struct lapse_error *status)
 {
     if (follow->ended)
         return;
     follow->ended = true;
     if (follow->grpc != NULL)
-        grpc_call_finish(follow->grpc, code, message);
+        service_finish_call(follow->grpc, status);
 }
 
 static void release_follow(struct follow *follow)
@@ -51,8 +51,11 @@ static void submit_call(struct follow *follow, enum core_op op)
     call->error.code = LAPSE_OK;
     buf_clear(&call->response);
     follow->waits = core_submit(follow->edge->core, call);
-    if (!follow->waits)
-        finish_follow(follow, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later, or use another node");
+    if (follow->waits)
+        return;
+    (void)lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED,
+                     "this node is overloaded: retry later, or use another node");
+    finish_follow(follow, &call->error);
 }
 
 /* Requests the next progress message from the core, unless the stream has ended, is not writable, or has a request in
@@ -74,7 +77,7 @@ static void on_progress(struct core_call *call)
         blob_unref(message);
     }
     if (call->error.code != LAPSE_OK || is_last)
-        finish_follow(follow, call->error.code, call->error.message);
+        finish_follow(follow, &call->error);
     request_next(follow);
     release_follow(follow);
 }
@@ -119,7 +122,11 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     lapse_result result = admission_begin(follow->edge->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
         follow->entry = connection->entry;
-        result = parse_follow_request(follow->core_request, bytes, &error);
+        struct buf canonical;
+        result = service_normalize_write(grpc, bytes, &canonical, &error);
+        if (lapse_is_ok(result))
+            result = parse_follow_request(follow->core_request, buf_slice(&canonical), &error);
+        buf_free(&canonical);
         grpc_call_set_id(grpc, follow->core_request->request_id);
     }
     if (lapse_is_ok(result)) {
@@ -127,7 +134,7 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
         return;
     }
     edge_log_call(follow->core_request, &error);
-    finish_follow(follow, error.code, error.message);
+    finish_follow(follow, &error);
 }
 
 static void on_writable(struct grpc_call *grpc)

@@ -1,8 +1,8 @@
 /* The methods of lapse.v1.Policies, Locks, Eligibilities, Reviews, Lifecycle and Logins, which change and list these
  * objects.
  *
- * A stored object, such as a policy or a lock, is forwarded as the bytes that the caller sent. The store decodes them
- * strictly, and so does command_validate before they leave this node. */
+ * A stored object, such as a policy or a lock, is forwarded as the bytes of the normalized request. The store decodes
+ * them strictly, and so does command_validate before they leave this node. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -419,7 +419,7 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Logins/List", CORE_OBJECTS, prepare_list, .list = OBJECT_LOGIN),
     UNARY_METHOD("/lapse.v1.Logins/LogOut", CORE_CHANGE, prepare_log_out),
     UNARY_METHOD("/lapse.v1.Logins/PutIssuer", CORE_CHANGE, prepare_put_issuer),
-    UNARY_METHOD("/lapse.v1.Logins/TryIssuer", CORE_TRY_ISSUER, prepare_try_issuer),
+    UNARY_METHOD("/lapse.v1.Logins/TryIssuer", CORE_TRY_ISSUER, prepare_try_issuer, .is_strict = true),
     UNARY_METHOD("/lapse.v1.Logins/RemoveIssuer", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_ISSUER),
     UNARY_METHOD("/lapse.v1.Logins/ListIssuers", CORE_OBJECTS, prepare_list, .list = OBJECT_ISSUER),
     UNARY_METHOD("/lapse.v1.Logins/FreeName", CORE_CHANGE, prepare_remove, .command = COMMAND_RELEASE_NAME),

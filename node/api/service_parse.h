@@ -14,8 +14,8 @@
  * the call safely, but this node can still retry the command. */
 lapse_result parse_command(struct core_call *call, struct command *command, const char *request_id,
                            const char *grant_id, struct lapse_error *error) LAPSE_MUST_USE;
-/* Gets the bytes of a message nested in a well-formed message. Rejects a field that occurs twice. Protobuf would merge
- * the two occurrences, but the caller's intent would be ambiguous, and no encoder writes a field twice. */
+/* Gets the bytes of a message nested in a well-formed message. Rejects a field that occurs twice, which cannot
+ * happen after proto_normalize. */
 lapse_result parse_nested(struct slice bytes, uint32_t number, const char *name, struct slice *value,
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_grant_id(const char *text, struct grant_id *id, struct lapse_error *error) LAPSE_MUST_USE;

@@ -1,7 +1,7 @@
 /* The steps that all unary methods share.
  *
- *   message --> rate and in-flight limits --> prepare (decode, validate) --> core_submit --> response --> reply
- *                                                                    \---rate-limit delay---^
+ *   message --> rate and in-flight limits --> normalize, decode, validate --> core_submit --> response --> reply
+ *                                                                     \---rate-limit delay---^
  *
  * A caller that requests access faster than its rate limit is delayed rather than refused. A unary_call lives until the
  * client's stream is closed (on_close), and either the core has responded or the pacing timer is closed. */
@@ -9,10 +9,14 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "net/grpc/grpc_detail.h"
 #include "node/api/services.h"
 #include "node/edge/edge_internal.h"
 #include "node/limits.h"
 #include "node/shared/metrics.h"
+#include "proto/api/encode.h"
+#include "proto/api/error_outcome.h"
+#include "proto/api/normalize.h"
 
 struct unary_call {
     struct core_call *core; /* NULL before the call is accepted and after it has completed. */
@@ -24,6 +28,30 @@ struct unary_call {
     /* Timer that delays the submission of `core` when the caller exceeds its write rate. Open only during the delay. */
     uv_timer_t pacing_timer;
 };
+
+lapse_result service_normalize_write(const struct grpc_call *call, struct slice request, struct buf *canonical,
+                                     struct lapse_error *error)
+{
+    const struct schema_method *method = schema_find_method(slice_str(grpc_call_method(call)->path));
+    CHECK(method != NULL);
+    return proto_normalize(method->request_type, request, NORMALIZE_STRICT, canonical, error);
+}
+
+void service_finish_call(struct grpc_call *call, const struct lapse_error *error)
+{
+    if (!error_has_outcome(error)) {
+        grpc_call_finish(call, error->code, error->message);
+        return;
+    }
+    struct buf value;
+    buf_init(&value, SIZE_MAX);
+    const lapse_result encoded = PROTO_ENCODE(&value, outcome_detail, .outcome = error_get_outcome(error),
+                                              .barrier_id = error_get_barrier(error));
+    CHECK(lapse_is_ok(encoded));
+    grpc_call_finish_with_detail(call, error->code, error->message,
+                                 &(struct grpc_detail){OUTCOME_DETAIL_TYPE, buf_slice(&value)});
+    buf_free(&value);
+}
 
 static void release_call(struct unary_call *call)
 {
@@ -95,7 +123,7 @@ static void on_core_response(struct core_call *core)
         if (core->error.code == LAPSE_OK)
             grpc_call_reply(call->grpc, buf_slice(&core->response));
         else
-            grpc_call_finish(call->grpc, core->error.code, core->error.message);
+            service_finish_call(call->grpc, &core->error);
         if (call->held > bytes) {
             admission_unhold(call->admission, call->entry, call->held - bytes);
             call->held = bytes;
@@ -104,6 +132,24 @@ static void on_core_response(struct core_call *core)
     core_call_free(core);
     call->core = NULL;
     release_call(call);
+}
+
+static lapse_result prepare_call(const struct grpc_call *grpc, struct slice message, struct core_call *core,
+                                 struct lapse_error *error)
+{
+    const struct unary_method *method = grpc_call_method(grpc)->data;
+    const struct edge_connection *connection = edge_connection_of(grpc);
+    struct unary_request request = {method, connection->edge, message,
+                                    grpc_connection_peer(connection->grpc)->principal};
+    if (core_ops[method->op].on_written == NULL && !method->is_strict)
+        return method->prepare(&request, core, error);
+    struct buf canonical;
+    lapse_result result = service_normalize_write(grpc, message, &canonical, error);
+    request.bytes = buf_slice(&canonical);
+    if (lapse_is_ok(result))
+        result = method->prepare(&request, core, error);
+    buf_free(&canonical);
+    return result;
 }
 
 void unary_on_message(struct grpc_call *grpc, struct slice message)
@@ -122,8 +168,7 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     lapse_result result = admission_begin(call->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
         call->entry = connection->entry;
-        const char *certified = grpc_connection_peer(connection->grpc)->principal;
-        result = method->prepare(&(struct unary_request){method, edge, message, certified}, core, &error);
+        result = prepare_call(grpc, message, core, &error);
         grpc_call_set_id(grpc, core->request_id);
     }
     if (lapse_is_ok(result))

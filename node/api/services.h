@@ -30,6 +30,9 @@ struct unary_method {
     enum command_type command; /* Selects the command or the list, if one `prepare` function serves several methods. */
     enum object_kind list;
     bool is_rate_limited; /* The method writes without revoking access, so `writes-per-second` limits it. */
+    /* The request is normalized like that of a write, although the operation has no `on_written`. Set it for each
+     * method that has an effect, or that passes an object to the store's decoders. */
+    bool is_strict;
 };
 struct unary_request {
     const struct unary_method *method;
@@ -39,6 +42,12 @@ struct unary_request {
 };
 void unary_on_message(struct grpc_call *call, struct slice message);
 void unary_on_close(struct grpc_call *call);
+/* Runs proto_normalize on the request of a write. It rejects unknown fields, because they may restrict the write, as a
+ * new member of a filter would. The caller frees `canonical`, also after an error. */
+lapse_result service_normalize_write(const struct grpc_call *call, struct slice request, struct buf *canonical,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
+/* Finishes a call with the status in `error`, including its outcome (proto/api/error_outcome.h). */
+void service_finish_call(struct grpc_call *call, const struct lapse_error *error);
 /* Defines a unary method in a table of methods at file scope. The variable arguments are `prepare` and then the other
  * members of struct unary_method that the method sets. */
 #define UNARY_METHOD(path_, op_, ...)                                                                                  \

@@ -10,6 +10,7 @@
 #include "node/core/core_lease.h"
 #include "node/limits.h"
 #include "node/shared/metrics.h"
+#include "proto/api/error_outcome.h"
 #include "proto/lapse/v1/grants.pb.h"
 
 /* Time for which a barrier's progress is kept after the last request of a RevokeAndFollow stream. The edge sends the
@@ -115,6 +116,9 @@ static void complete_call(struct core_call *call, const struct barrier *barrier,
     struct core_wait *wait = &call->state.wait;
     lapse_result encoded = lapse_ok();
     stop_waiting(call);
+    if (call->error.code != LAPSE_OK)
+        error_set_outcome(&call->error, barrier != NULL && barrier->done ? barrier->outcome : OUTCOME_PENDING,
+                          wait->barrier);
     if (wait->is_followed) {
         core_call_set_now(call, core_time_ms(call->core));
         wait->is_last = true;
@@ -132,6 +136,7 @@ static void refuse_to_wait(struct core_call *call)
                      "the revocation was committed, but this node %s: check its progress at another node with `lapse "
                      "barrier %" PRIu64 "`",
                      call->core->barriers->ended ? "is stopping" : "has no quorum", call->state.wait.barrier);
+    error_set_outcome(&call->error, OUTCOME_PENDING, call->state.wait.barrier);
     core_call_respond(call);
 }
 

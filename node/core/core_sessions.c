@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "node/core/core_internal.h"
 #include "node/limits.h"
+#include "proto/api/error_outcome.h"
 #include "proto/model.h"
 #include "store/exposures.h"
 
@@ -79,14 +80,17 @@ static void respond_with_outcome(struct core_call *call, enum outcome outcome, c
         return;
     }
     (void)lapse_fail(&call->error, LAPSE_ABORTED, "%s: %s", outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED", detail);
+    error_set_outcome(&call->error, outcome, 0);
     core_call_respond(call);
 }
 
 static void refuse_to_wait(struct core_call *call)
 {
-    core_call_refuse(call, LAPSE_UNAVAILABLE,
+    (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE,
                      "the termination was committed, but this node cannot wait for its confirmation: check with `lapse "
                      "sessions` whether the session is still open");
+    error_set_outcome(&call->error, OUTCOME_PENDING, 0);
+    core_call_respond(call);
 }
 
 /* Responds for a session that is not in the store. The call may be a retry, or this node may have installed a snapshot
@@ -184,6 +188,7 @@ static void respond_timeout(struct core_call *call)
                      "PENDING: %.*s has not confirmed that it terminated the session. It may be disconnected or unable "
                      "to terminate it. Revoke the grant to deny further access",
                      (int)session.point.len, (const char *)session.point.data);
+    error_set_outcome(&call->error, OUTCOME_PENDING, 0);
     core_call_respond(call);
 }
 

@@ -4,7 +4,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "base/text.h"
 #include "base/wire.h"
@@ -112,11 +114,26 @@ lapse_result json_call_write(const struct schema_method *method, struct slice me
     return json_of_response(method->response, message, out);
 }
 
-lapse_result json_call_status(enum lapse_code code, const char *message, struct buf *out)
+/* The Connect protocol has the encoded message in "value", as base64 without padding, and its JSON in "debug". */
+static lapse_result write_detail(const struct grpc_detail *detail, struct buf *out)
+{
+    char *value = base64_encode_new(detail->value);
+    lapse_result result = buf_printf(out, ",\"details\":[{\"type\":\"%s\",\"value\":\"%.*s\",\"debug\":", detail->type,
+                                     (int)strcspn(value, "="), value);
+    free(value);
+    if (lapse_is_ok(result))
+        result = json_of_message(detail->type, detail->value, out);
+    return lapse_is_ok(result) ? buf_append(out, "}]", 2) : result;
+}
+
+lapse_result json_call_status(enum lapse_code code, const char *message, const struct grpc_detail *detail,
+                              struct buf *out)
 {
     lapse_result result = buf_printf(out, "{\"code\":\"%s\",\"message\":", find_code(code)->name);
     if (lapse_is_ok(result))
         result = json_of_text(slice_str(message), out);
+    if (lapse_is_ok(result) && detail != NULL)
+        result = write_detail(detail, out);
     return lapse_is_ok(result) ? buf_append(out, "}", 1) : result;
 }
 
@@ -301,12 +318,13 @@ lapse_result json_stream_event(struct json_stream *stream, struct slice message,
     return lapse_is_ok(result) ? finish_event(out, start) : result;
 }
 
-lapse_result json_stream_end(enum lapse_code code, const char *message, struct buf *out)
+lapse_result json_stream_end(enum lapse_code code, const char *message, const struct grpc_detail *detail,
+                             struct buf *out)
 {
     static const char begin[] = "event: end\ndata: ";
     const size_t start = out->len;
     lapse_result result = buf_append(out, begin, sizeof begin - 1);
     if (lapse_is_ok(result))
-        result = json_call_status(code, message, out);
+        result = json_call_status(code, message, detail, out);
     return lapse_is_ok(result) ? finish_event(out, start) : result;
 }

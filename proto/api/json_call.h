@@ -17,6 +17,7 @@
 #ifndef LAPSE_PROTO_API_JSON_CALL_H
 #define LAPSE_PROTO_API_JSON_CALL_H
 
+#include "net/grpc/grpc_detail.h"
 #include "proto/api/schema_index.h"
 
 /* Requests. To find the method, call schema_find_method() with the path without its query. */
@@ -35,8 +36,10 @@ bool json_call_timeout(struct slice text, int64_t *ms);
 
 /* Appends a response message as JSON, which is the body of a unary response. */
 lapse_result json_call_write(const struct schema_method *method, struct slice message, struct buf *out) LAPSE_MUST_USE;
-/* Appends {"code": "not_found", "message": "..."}, which is the body of an error and the data of the event "end". */
-lapse_result json_call_status(enum lapse_code code, const char *message, struct buf *out) LAPSE_MUST_USE;
+/* Appends {"code": "not_found", "message": "..."}, which is the body of an error and the data of the event "end".
+ * Unless `detail` is NULL, the object also has the member "details" of the Connect protocol. */
+lapse_result json_call_status(enum lapse_code code, const char *message, const struct grpc_detail *detail,
+                              struct buf *out) LAPSE_MUST_USE;
 /* Returns the HTTP status for a code, such as 404 for NOT_FOUND. It applies to unary calls, and to streams that fail
  * before their first event. */
 unsigned json_call_http_status(enum lapse_code code);
@@ -58,7 +61,8 @@ lapse_result json_stream_begin(struct json_stream *stream, const struct schema_m
 /* Appends the event for the stream's next message. */
 lapse_result json_stream_event(struct json_stream *stream, struct slice message, struct buf *out) LAPSE_MUST_USE;
 /* Appends the last event. */
-lapse_result json_stream_end(enum lapse_code code, const char *message, struct buf *out) LAPSE_MUST_USE;
+lapse_result json_stream_end(enum lapse_code code, const char *message, const struct grpc_detail *detail,
+                             struct buf *out) LAPSE_MUST_USE;
 
 /* A keepalive that an idle stream sends periodically, so that proxies do not close it. Clients ignore it. */
 #define JSON_STREAM_ALIVE ":\n\n"

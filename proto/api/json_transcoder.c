@@ -127,10 +127,10 @@ static lapse_result write_message(const struct grpc_http_request *request, struc
 /* --- Completing the response -------------------------------------------------------------------------------------- */
 
 static lapse_result write_end(const struct grpc_http_request *request, bool has_begun, enum lapse_code code,
-                              const char *message, struct buf *out)
+                              const char *message, const struct grpc_detail *detail, struct buf *out)
 {
     (void)request;
-    return has_begun ? json_stream_end(code, message, out) : json_call_status(code, message, out);
+    return has_begun ? json_stream_end(code, message, detail, out) : json_call_status(code, message, detail, out);
 }
 
 static struct grpc_http_head response_head(const struct grpc_http_request *request, enum lapse_code code)

@@ -262,6 +262,8 @@ static void load_schema(void)
     for (size_t i = 0; i < n_messages; i++)
         for (size_t j = 0; j < messages[i].n_fields; j++)
             resolve_field_type(&messages[i].fields[j]);
+    for (size_t i = 0; i < n_methods; i++)
+        methods[i].request_type = find_message(slice_str(methods[i].request));
 }
 
 /* --- Lookups ------------------------------------------------------------------------------------------------------ */

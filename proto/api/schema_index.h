@@ -52,6 +52,7 @@ struct schema_message {
 struct schema_method {
     const char *path;               /* For example "/lapse.v1.Grants/Get". */
     const char *request, *response; /* Full message names such as "lapse.v1.GetRequest". */
+    const struct schema_message *request_type;
     bool client_streams, server_streams;
     bool reads_only; /* The method has idempotency_level = NO_SIDE_EFFECTS. */
 };

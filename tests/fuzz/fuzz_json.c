@@ -1,7 +1,8 @@
 /* Fuzzes the conversions between events and JSON, in both directions:
  * - As an encoded event for a webhook, the input must yield valid JSON or an error, and building the delivery must not
  *   crash.
- * - As JSON from a client, the input must be rejected with a reason, or become a message that survives a round trip. */
+ * - As JSON from a client, the input must be rejected with a reason, or become a message that survives a round trip.
+ * - Normalizing an encoded event a second time must not change it. */
 #include <jansson.h>
 #include <stdlib.h>
 
@@ -9,6 +10,7 @@
 #include "node/webhooks/hook_body.h"
 #include "node/webhooks/hook_chat.h"
 #include "proto/api/json.h"
+#include "proto/api/normalize.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -53,6 +55,18 @@ static bool try_message(struct slice bytes)
         CHECK(result.code == LAPSE_INVALID_ARGUMENT || result.code == LAPSE_RESOURCE_EXHAUSTED);
     buf_free(&json);
     return lapse_is_ok(result);
+}
+
+static void try_normalize(struct slice bytes, enum normalize_mode mode)
+{
+    const struct schema_message *event = schema_find_message(slice_str("lapse.v1.Event"));
+    struct buf canonical, again;
+    if (lapse_is_ok(proto_normalize(event, bytes, mode, &canonical, NULL))) {
+        CHECK(lapse_is_ok(proto_normalize(event, buf_slice(&canonical), mode, &again, NULL)));
+        CHECK(slice_equal(buf_slice(&canonical), buf_slice(&again)));
+        buf_free(&again);
+    }
+    buf_free(&canonical);
 }
 
 static const struct hook_options *hook_options_for(enum hook_kind kind)
@@ -111,6 +125,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     try_chat(slice_of(exact + 1, size), is_message, HOOK_SLACK);
     try_chat(slice_of(exact + 1, size), is_message, HOOK_TEAMS);
     try_json(slice_of(exact + 1, size));
+    try_normalize(slice_of(exact + 1, size), NORMALIZE_LENIENT);
+    try_normalize(slice_of(exact + 1, size), NORMALIZE_STRICT);
     free(exact);
     return 0;
 }

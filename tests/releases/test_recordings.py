@@ -5,12 +5,13 @@ import collections
 import functools
 import json
 import re
+import shutil
 import unittest
 
 import pytest
 from google.protobuf import descriptor_pool, json_format, message_factory
 
-from tests.releases import interfaces, wire
+from tests.releases import interfaces, record, wire
 from tests.releases.recording import (
     PEER_ADDRESSES,
     RELEASES,
@@ -45,9 +46,12 @@ class Schema:
     def decode(self, name, data):
         return self.factory.GetPrototype(self.pool.FindMessageTypeByName(name)).FromString(data)
 
-    def decode_response(self, path, data):
+    def find_method(self, path):
         _, service, method = path.split("/")
-        name = self.pool.FindServiceByName(service).methods_by_name[method].output_type.full_name
+        return self.pool.FindServiceByName(service).methods_by_name[method]
+
+    def decode_response(self, path, data):
+        name = self.find_method(path).output_type.full_name
         return json_format.MessageToDict(self.decode(name, data), preserving_proto_field_name=True)
 
 
@@ -155,6 +159,21 @@ class SupportedRecordings(Recordings):
     @functools.cached_property
     def schema(self):
         return Schema(self.release)
+
+    def test_the_current_client_sends_no_new_field_by_default(self):
+        """A node rejects a write with a field that it does not support, so such a default would break an upgrade."""
+        copy, methods, checked = shutil.copytree(self.release, self.cluster.dir / "release"), {}, set()
+        record.record_api(copy, self.expected)
+        for step in read_steps(copy / "api.jsonl"):
+            if "headers" in step:
+                methods[step["call"]] = self.schema.find_method(dict(step["headers"])[":path"])
+            elif "send" in step and "request_id" in (method := methods[step["call"]]).input_type.fields_by_name:
+                request = self.schema.decode(method.input_type.full_name, wire.decode(step["send"]))
+                size = request.ByteSize()
+                request.DiscardUnknownFields()
+                self.assertEqual(request.ByteSize(), size, method.full_name)
+                checked.add(method.name)
+        self.assertLessEqual({"Request", "Approve", "Deny", "Revoke"}, checked)
 
     def test_the_calls_of_clients_and_an_agent_get_the_recorded_responses(self):
         self.cluster.unpack(self.release)

@@ -36,7 +36,7 @@ static enum MHD_Result send_error(struct MHD_Connection *connection, unsigned st
     struct buf body;
     buf_init(&body, ERROR_BODY_MAX);
     enum MHD_Result sent = MHD_NO;
-    if (lapse_is_ok(json_call_status(code, message, &body)))
+    if (lapse_is_ok(json_call_status(code, message, NULL, &body)))
         sent = http1_respond(connection, status, HTTP1_JSON, headers, ARRAY_LEN(headers), buf_slice(&body));
     buf_free(&body);
     return sent;

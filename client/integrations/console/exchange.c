@@ -51,7 +51,7 @@ void exchange_refuse(struct console_exchange *exchange, unsigned status, enum la
 {
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
-    CHECK(lapse_is_ok(json_call_status(code, message, &text)));
+    CHECK(lapse_is_ok(json_call_status(code, message, NULL, &text)));
     exchange_respond(exchange, status, EXCHANGE_JSON, buf_slice(&text));
     buf_free(&text);
 }

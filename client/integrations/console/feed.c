@@ -361,7 +361,7 @@ void feed_end(struct feed *feed, const struct lapse_error *cause)
 {
     struct buf last;
     buf_init(&last, LIMIT_JSON_OUT);
-    CHECK(lapse_is_ok(json_stream_end(cause->code, cause->code == LAPSE_OK ? "" : cause->message, &last)));
+    CHECK(lapse_is_ok(json_stream_end(cause->code, cause->code == LAPSE_OK ? "" : cause->message, NULL, &last)));
     CHECK(pthread_mutex_lock(&feed->lock) == 0);
     struct console_exchange *refused = cause->code == LAPSE_OK ? NULL : take_first(feed);
     CHECK(pthread_mutex_unlock(&feed->lock) == 0);

@@ -44,7 +44,7 @@ static void set_problem(struct info *info, struct lapse_error error)
     struct buf text;
     buf_init(&text, LIMIT_JSON_OUT);
     user_client_explain_error(info->user, &error);
-    CHECK(lapse_is_ok(json_call_status(error.code, error.message, &text)));
+    CHECK(lapse_is_ok(json_call_status(error.code, error.message, NULL, &text)));
     set_member(info, "problem", json_loadb((const char *)text.data, text.len, 0, NULL));
     buf_free(&text);
 }

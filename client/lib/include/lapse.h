@@ -192,13 +192,17 @@ lapse_result lapse_complete(struct lapse_client *client, const struct lapse_end_
  * By default the call returns when the revocation is committed, which can be before enforcement points deny access. Set
  * `args->wait` to wait for them. The grant remains revoked after these errors:
  *
- *   DEADLINE_EXCEEDED "PENDING: ..."   The named enforcement points have not confirmed in time.
- *   ABORTED "FAILED: ..."              The named points could not verify that a session was terminated.
- *   ABORTED "NOT ENDED: ..."           Existing sessions may still be open at the named points.
+ *   DEADLINE_EXCEEDED, LAPSE_OUTCOME_PENDING   The named enforcement points have not confirmed in time.
+ *   ABORTED, LAPSE_OUTCOME_FAILED              The named points could not verify that a session was terminated.
+ *   ABORTED, LAPSE_OUTCOME_NOT_ENDED           Existing sessions may still be open at the named points.
  *
  * Retry with the same request_id to wait again. */
 lapse_result lapse_revoke(struct lapse_client *client, const struct lapse_end_args *args, uint32_t timeout_ms,
                           struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Gets the outcome of a revocation that is committed although its call has failed, and the ID that `lapse barrier`
+ * accepts. `barrier_id` may be NULL. Returns false for every other error, and then leaves both outputs unchanged. */
+bool lapse_error_get_outcome(const struct lapse_error *error, enum lapse_outcome *outcome, uint64_t *barrier_id);
 
 /* Reads one grant. The read is linearizable, unless the client has the option `stale`.
  *

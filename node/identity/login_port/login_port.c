@@ -158,7 +158,7 @@ static enum MHD_Result send_error(struct MHD_Connection *connection, unsigned st
 {
     struct buf body;
     buf_init(&body, LIMIT_HTTP_BODY);
-    CHECK(lapse_is_ok(json_call_status(code, reason, &body)));
+    CHECK(lapse_is_ok(json_call_status(code, reason, NULL, &body)));
     enum MHD_Result done = send_json(connection, status, &body);
     buf_free(&body);
     return done;

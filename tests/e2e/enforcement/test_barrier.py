@@ -242,7 +242,7 @@ class Barrier(unittest.TestCase):
         for method in ("Cancel", "Complete"):
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "wait"):
                 cluster.grants("dev1", method, grant_id=grant.id, wait=2)
-        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "wait 3"):
+        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "wait has the unknown value 3"):
             cluster.grants("operator", "Revoke", grant_id=grant.id, wait=3)
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "wait_ms"):
             cluster.grants("operator", "Revoke", grant_id=grant.id, wait_ms=5)

@@ -219,7 +219,7 @@ class Calls(unittest.TestCase):
                 wait=1,
                 wait_ms=100,
             )
-        for wait in (77, 2**32 - 1):
+        for wait in (77, -1):
             with refused(self, C.INVALID_ARGUMENT, "wait"):
                 self.call("Locks", "Offboard", subject="user:nobody", reason="x", wait=wait)
         locked = self.call(
@@ -263,15 +263,15 @@ class Calls(unittest.TestCase):
             ),
             "no policy": (b"", C.INVALID_ARGUMENT),
             "an empty policy": (field(2, b""), C.INVALID_ARGUMENT),
-            "two policies": (field(2, policy) + field(2, policy), C.INVALID_ARGUMENT),
+            "two policies, whose merge has a duplicate rule": (field(2, policy) + field(2, policy), C.INVALID_ARGUMENT),
             "a policy that is a number": (field(2, 7), C.INVALID_ARGUMENT),
-            "the policy's fields in another order": (field(2, field(7, rule) + field(1, b"raw")), C.INVALID_ARGUMENT),
+            "the policy's fields in another order": (field(2, field(7, rule) + field(1, b"raw")), C.OK),
             "a default value written out": (
                 field(2, field(1, b"raw") + field(4, 0) + field(7, rule)),
-                C.INVALID_ARGUMENT,
+                C.OK,
             ),
-            "an empty message": (field(2, field(1, b"raw") + field(7, rule + field(14, b""))), C.INVALID_ARGUMENT),
-            "a name twice": (field(2, field(1, b"raw") + field(1, b"raw") + field(7, rule)), C.INVALID_ARGUMENT),
+            "an empty message": (field(2, field(1, b"raw") + field(7, rule + field(14, b""))), C.OK),
+            "a name twice": (field(2, field(1, b"raw") + field(1, b"raw") + field(7, rule)), C.OK),
             "an unknown field": (field(2, policy + field(99, 1)), C.INVALID_ARGUMENT),
             "the store's own member": (field(2, field(1, b"raw") + field(2, 5) + field(7, rule)), C.INVALID_ARGUMENT),
             "cut off": (field(2, policy)[:-1], C.INVALID_ARGUMENT),
@@ -281,7 +281,7 @@ class Calls(unittest.TestCase):
             ),
             "a number that is longer than it needs": (
                 field(2, field(1, b"raw") + b"\x20\x81\x80\x00" + field(7, rule)),
-                C.INVALID_ARGUMENT,
+                C.OK,
             ),
             "a thousand rules": (
                 field(2, field(1, b"raw") + b"".join(field(7, field(1, b"r%d" % i) + rule[5:]) for i in range(1000))),

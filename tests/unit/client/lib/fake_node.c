@@ -111,8 +111,9 @@ static bool apply_fault(struct grpc_call *call)
     case FAKE_REFUSES:
         grpc_call_finish(call, LAPSE_PERMISSION_DENIED, "you lack the role operator");
         return true;
-    case FAKE_PENDING:
-        grpc_call_finish(call, LAPSE_DEADLINE_EXCEEDED, "PENDING: revoked at revision 7; not confirmed by edge-1");
+    case FAKE_FAILS:
+        grpc_call_finish_with_detail(call, node->cluster->failure.code, node->cluster->failure.message,
+                                     node->cluster->failure.detail);
         return true;
     case FAKE_SILENT:
         return true;

@@ -9,24 +9,32 @@
 #include <stdint.h>
 
 #define FAKE_EVENTS_MAX 4096
+#include "net/grpc/grpc_detail.h"
+
 #define FAKE_REQUESTS_MAX 4096
 #define FAKE_PIECE 5u /* Size of a backup chunk, in bytes. */
 
 enum fake_mode {
     FAKE_SERVES,
-    FAKE_JUST_ELECTED,  /* Every call fails like a membership change at a new leader of 0.7.0. */
-    FAKE_UNAVAILABLE,   /* Every call fails with "no leader". */
-    FAKE_FULL,          /* Reports that it is serving, but sends GOAWAY. */
-    FAKE_REFUSES,       /* Every call fails with PERMISSION_DENIED. */
-    FAKE_PENDING,       /* Every call fails with DEADLINE_EXCEEDED, like a revocation that was not confirmed in time. */
-    FAKE_SILENT,        /* Accepts calls and never responds. */
-    FAKE_FROZEN,        /* Stops its event loop at the next published event, until the mode changes. */
-    FAKE_HANGS_UP,      /* Executes the request, then closes the connection without a response. */
-    FAKE_ANSWERS_JUNK,  /* Responds with bytes that are not a valid message. */
-    FAKE_LAGS,          /* Resends the two events before a watch's resume position. */
-    FAKE_DISORDERS,     /* Sends a watch its next two events in the wrong order. */
-    FAKE_CUTS_SNAPSHOT, /* Interrupts one snapshot or backup midway. */
+    FAKE_JUST_ELECTED,        /* Every call fails like a membership change at a new leader of 0.7.0. */
+    FAKE_UNAVAILABLE,         /* Every call fails with "no leader". */
+    FAKE_FULL,                /* Reports that it is serving, but sends GOAWAY. */
+    FAKE_REFUSES,             /* Every call fails with PERMISSION_DENIED. */
+    FAKE_FAILS,               /* Every call fails with the cluster's `failure`. */
+    FAKE_SILENT,              /* Accepts calls and never responds. */
+    FAKE_FROZEN,              /* Stops its event loop at the next published event, until the mode changes. */
+    FAKE_HANGS_UP,            /* Executes the request, then closes the connection without a response. */
+    FAKE_ANSWERS_JUNK,        /* Responds with bytes that are not a valid message. */
+    FAKE_LAGS,                /* Resends the two events before a watch's resume position. */
+    FAKE_DISORDERS,           /* Sends a watch its next two events in the wrong order. */
+    FAKE_CUTS_SNAPSHOT,       /* Interrupts one snapshot or backup midway. */
     FAKE_BRINGS_ANOTHER_EPOCH /* Sends events of a later epoch without a resync. */
+};
+
+struct fake_failure {
+    enum lapse_code code;
+    const char *message;
+    const struct grpc_detail *detail; /* May be NULL. */
 };
 
 /* State shared by all nodes. */
@@ -41,6 +49,7 @@ struct fake_cluster {
     uint32_t attempts; /* Number of writes received, including retries. */
     uint32_t snapshot_grants;
     char advertised[2][32]; /* The endpoints of members 1 and 2. Set them before the first call; "": no membership. */
+    struct fake_failure failure; /* Set it before the mode FAKE_FAILS. */
     struct fake_node *nodes[8];
     uint32_t n_nodes;
 };

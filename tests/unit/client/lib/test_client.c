@@ -10,6 +10,7 @@
 #include "client/lib/call.h"
 #include "client/lib/client.h"
 #include "client/lib/link_internal.h"
+#include "net/grpc/grpc_detail.h"
 #include "net/grpc/grpc_request.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
@@ -445,15 +446,45 @@ Test(client, calls_survive_the_successive_failure_of_each_node)
     fake_cluster_free(cluster);
 }
 
-Test(client, a_pending_revocation_lists_the_unconfirmed_points)
+Test(client, the_outcome_of_an_error_comes_from_its_detail_and_otherwise_from_its_message)
 {
+    const char *const type = "lapse.v1.OutcomeDetail";
+    /* Field 15 is unknown. */
+    const struct grpc_detail pending = {type, {0}}, failed = {type, slice_str("\x08\x03\x10\x09\x78\x01")};
+    const struct grpc_detail malformed = {type, slice_str("\x08")}, other = {"lapse.v1.Other", failed.value};
+    const struct {
+        struct fake_failure failure;
+        int outcome; /* -1 if the error has none. */
+        uint64_t barrier_id;
+    } cases[] = {
+        {{LAPSE_ABORTED, "NOT ENDED: a: see `lapse barrier 7`", &failed}, LAPSE_OUTCOME_FAILED, 9},
+        /* These messages cover each length of the base64 padding. */
+        {{LAPSE_DEADLINE_EXCEEDED, "a", &pending}, LAPSE_OUTCOME_PENDING, 0},
+        {{LAPSE_DEADLINE_EXCEEDED, "ab", &pending}, LAPSE_OUTCOME_PENDING, 0},
+        {{LAPSE_DEADLINE_EXCEEDED, "abc", &pending}, LAPSE_OUTCOME_PENDING, 0},
+        {{LAPSE_DEADLINE_EXCEEDED, "PENDING: revoked at revision 7; not confirmed by edge-1"},
+         LAPSE_OUTCOME_PENDING,
+         7},
+        {{LAPSE_ABORTED, "FAILED: a: see `lapse barrier 1`. Denied: see `lapse barrier 7`"}, LAPSE_OUTCOME_FAILED, 7},
+        {{LAPSE_ABORTED, "NOT ENDED: a: see `lapse barrier 7`", &malformed}, LAPSE_OUTCOME_NOT_ENDED, 7},
+        {{LAPSE_ABORTED, "the version has changed", &other}, -1, 0},
+        {{LAPSE_INVALID_ARGUMENT, "FAILED: a"}, -1, 0},
+    };
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
     struct lapse_client *client = connect_to(cluster, fake_endpoints(cluster));
     struct lapse_error error;
-    fake_node_set_mode(node, FAKE_PENDING);
-    expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_DEADLINE_EXCEEDED);
-    expect_not_null(strstr(error.message, "not confirmed by edge-1"), "%s", error.message);
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        enum lapse_outcome outcome;
+        uint64_t barrier_id = 0;
+        cluster->failure = cases[i].failure;
+        fake_node_set_mode(node, FAKE_FAILS);
+        expect_eq(revoke_now(client, LONG_MS, &error), cases[i].failure.code);
+        expect_str_eq(error.message, cases[i].failure.message);
+        const bool has_outcome = lapse_error_get_outcome(&error, &outcome, &barrier_id);
+        expect_eq(has_outcome ? (int)outcome : -1, cases[i].outcome, "%s", error.message);
+        expect_eq(barrier_id, cases[i].barrier_id, "%s", error.message);
+    }
     lapse_client_free(client);
     fake_cluster_free(cluster);
 }

@@ -107,7 +107,7 @@ Test(json_call, a_timeout_is_up_to_ten_digits)
 
 Test(json_call, an_error_has_connects_code_and_status)
 {
-    expect(lapse_is_ok(json_call_status(LAPSE_CANCELLED, "say \"why\"\n", &out)));
+    expect(lapse_is_ok(json_call_status(LAPSE_CANCELLED, "say \"why\"\n", NULL, &out)));
     expect_out("{\"code\":\"canceled\",\"message\":\"say \\\"why\\\"\\n\"}");
     expect_eq(json_call_http_status(LAPSE_OK), 200);
     expect_eq(json_call_http_status(LAPSE_NOT_FOUND), 404);
@@ -228,7 +228,7 @@ Test(json_call, an_audit_is_resumed_at_the_next_record)
 
 Test(json_call, a_stream_ends_with_its_status)
 {
-    expect(lapse_is_ok(json_stream_end(LAPSE_UNAVAILABLE, "this node is stopping", &out)));
+    expect(lapse_is_ok(json_stream_end(LAPSE_UNAVAILABLE, "this node is stopping", NULL, &out)));
     expect_out("event: end\ndata: {\"code\":\"unavailable\",\"message\":\"this node is stopping\"}\n\n");
 }
 
@@ -238,6 +238,6 @@ Test(json_call, every_event_is_ascii)
     expect_event("{\"epoch\":2,\"event\":{\"revision\":4,\"actor\":\"\u00c5 \U0001f4bb\"}}",
                  "id: 2-4\ndata: {\"epoch\":\"2\",\"event\":{\"revision\":\"4\","
                  "\"actor\":\"\\u00c5 \\ud83d\\udcbb\"}}\n\n");
-    expect(lapse_is_ok(json_stream_end(LAPSE_UNAVAILABLE, "\u2026", &out)));
+    expect(lapse_is_ok(json_stream_end(LAPSE_UNAVAILABLE, "\u2026", NULL, &out)));
     expect_out("event: end\ndata: {\"code\":\"unavailable\",\"message\":\"\\u2026\"}\n\n");
 }
