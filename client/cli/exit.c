@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/lib/text/output_table.h"
+#include "proto/api/error_outcome.h"
 #include "proto/api/json.h"
 #include "proto/grant/reasons.h"
 
@@ -95,8 +96,8 @@ static void print_advice(const struct cli *cli, const struct lapse_error *error,
     const bool is_open = cli_exit_code(error->code) == CLI_UNAVAILABLE; /* The change may have been applied. */
     if (is_open && reason_advice("UNKNOWN", &about, advice))
         fprintf(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
-    /* The prefix PENDING means that the cluster has responded, and is waiting for enforcement points. */
-    if (is_open && (cli_given(cli, "stale") || strstr(error->message, "PENDING: ") != NULL))
+    /* An outcome means that the cluster has responded, and is waiting for enforcement points. */
+    if (is_open && (cli_given(cli, "stale") || error_has_outcome(error)))
         return;
     if (!reason_advice(is_not_ended ? "NOT_ENDED"
                        : is_open    ? "UNAVAILABLE"
@@ -126,13 +127,11 @@ int cli_fail_outcome(const struct lapse_error *error, enum lapse_outcome outcome
 
 int cli_fail(const struct lapse_error *error)
 {
-    /* A caller that has just logged itself out or locked itself can no longer query the barrier (see outcome_retries).
-     * The message's prefix is then the only record of the outcome. */
-    if (error->code == LAPSE_ABORTED && strncmp(error->message, "NOT ENDED: ", 11) == 0)
-        return cli_fail_outcome(error, LAPSE_OUTCOME_NOT_ENDED);
-    if (error->code == LAPSE_ABORTED && strncmp(error->message, "FAILED: ", 8) == 0)
-        return cli_fail_outcome(error, LAPSE_OUTCOME_FAILED);
-    return cli_fail_outcome(error, LAPSE_OUTCOME_PENDING);
+    if (error->code != LAPSE_ABORTED || !error_has_outcome(error))
+        return cli_fail_outcome(error, LAPSE_OUTCOME_PENDING);
+    /* An outcome that this release does not define counts as FAILED. */
+    const bool is_not_ended = error_get_outcome(error) == LAPSE_OUTCOME_NOT_ENDED;
+    return cli_fail_outcome(error, is_not_ended ? LAPSE_OUTCOME_NOT_ENDED : LAPSE_OUTCOME_FAILED);
 }
 
 int cli_fail_records(const struct lapse_error *error)

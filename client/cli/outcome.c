@@ -15,6 +15,7 @@
 #include "client/cli/remaining.h"
 #include "client/cli/supervision.h"
 #include "client/lib/api.h"
+#include "proto/api/error_outcome.h"
 
 #define POLL_INTERVAL_MS 50
 /* How long to wait for a restarted enforcement point to scan for the sessions that its previous process has left. */
@@ -248,16 +249,19 @@ static void restore_last_call(const struct cli_outcome *outcome)
                   &(struct lapse_call_info){.request_id = outcome->request_id, .code = outcome->failure.code});
 }
 
-bool outcome_retries(struct cli_outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait)
+bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error, struct lapse_change *done)
 {
-    if (outcome->failure.code != LAPSE_OK && !lapse_is_ok(result)) {
-        *error = outcome->failure;
-        restore_last_call(outcome);
-    }
-    if (result.code != LAPSE_ABORTED || *wait != LAPSE_WAIT_ENFORCED)
+    const struct lapse_barrier_view *view = &outcome->view;
+    struct lapse_error query_error;
+    if (error->code != LAPSE_ABORTED || !error_has_outcome(error))
         return false;
     outcome->failure = *error;
-    *wait = LAPSE_WAIT_COMMITTED;
+    const lapse_result result = refresh_view(outcome, error_get_barrier(error), &outcome->view, &query_error);
+    restore_last_call(outcome);
+    if (!lapse_is_ok(result))
+        return false;
+    *done = (struct lapse_change){.epoch = view->epoch, .revision = view->barrier.id, .time_ms = view->barrier.time_ms};
+    codec_copy(&schema_barrier, &view->barrier, &done->barrier);
     return true;
 }
 
@@ -267,7 +271,8 @@ void outcome_await(struct cli_outcome *outcome, struct lapse_barrier *barrier)
     if (!outcome->is_required || barrier->id == 0 ||
         (barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->first_outcome == LAPSE_OUTCOME_ENFORCED))
         return;
-    if (lapse_is_ok(refresh_view(outcome, barrier->id, &outcome->view, &error))) {
+    if (outcome->view.barrier.id == barrier->id ||
+        lapse_is_ok(refresh_view(outcome, barrier->id, &outcome->view, &error))) {
         await_resolution(outcome);
         const char *grant_id = barrier->grant_id;
         *barrier = outcome->view.barrier;
@@ -357,6 +362,7 @@ int outcome_finish(struct cli_outcome *outcome, const struct lapse_barrier *barr
                          "%s: the change is committed, but existing sessions may be open: see `lapse barrier %" PRIu64
                          "`",
                          output_outcome(barrier->outcome), barrier->id);
+    error_set_outcome(&outcome->failure, barrier->outcome, barrier->id);
     fflush(outcome->cli->out);
     restore_last_call(outcome);
     (void)cli_fail_outcome(&outcome->failure, barrier->outcome);
@@ -378,7 +384,6 @@ int outcome_report_change(struct cli_outcome *outcome, const char *name, const c
     outcome_await(outcome, &done->barrier);
     struct lapse_barrier barrier = done->barrier;
     barrier.grant_id = ""; /* output_change releases `done` */
-    done->replayed = done->replayed && outcome->failure.code == LAPSE_OK;
     if (cli_output(outcome->cli) == CLI_JSON) {
         outcome_print_json(outcome, &schema_change, done, &barrier);
         lapse_change_free(done);

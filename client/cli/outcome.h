@@ -1,10 +1,6 @@
 /* Derives the exit code of every command that ends access from `lapse_barrier.outcome` (docs/concepts/revocations.md).
  *
- *   outcome_begin --> the call --> outcome_retries --> outcome_await --> the command's output --> outcome_finish
- *                        ^--------------'
- *
- * A call whose outcome is not a success returns an error without a barrier. It is therefore sent again with the same
- * request ID, and without waiting, which returns the barrier of the whole command and changes nothing. */
+ *   outcome_begin --> the call --> outcome_fetch --> outcome_await --> the command's output --> outcome_finish */
 #ifndef LAPSE_CLIENT_CLI_OUTCOME_H
 #define LAPSE_CLIENT_CLI_OUTCOME_H
 
@@ -28,10 +24,9 @@ struct cli_outcome {
 /* Initializes `outcome` for a command with UNTIL_FLAG. Sets `*request_id` if it is NULL. Prints any usage error and
  * returns an exit code. */
 int outcome_begin(struct cli_outcome *outcome, struct cli *cli, const char **request_id);
-/* Returns true if the call must be sent again; it has changed `*wait`. If the retry failed, it restores the first
- * error. */
-bool outcome_retries(struct cli_outcome *outcome, lapse_result result, struct lapse_error *error,
-                     enum lapse_wait *wait);
+/* Fills `done` from the barrier that `error` names, if the call has failed with the outcome FAILED or NOT_ENDED.
+ * Returns false for any other error, or if the query fails, as it does for a caller that has just locked itself. */
+bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error, struct lapse_change *done);
 /* Waits for exposures to be resolved, with --wait or if a restarted point is about to resolve them. Updates
  * `barrier`. */
 void outcome_await(struct cli_outcome *outcome, struct lapse_barrier *barrier);

@@ -115,11 +115,8 @@ struct revocation {
     struct lapse_mutation done; /* The response. A bulk revocation has no grant. */
 };
 
-static void print_progress(void *arg, const struct lapse_revoke_progress *progress)
+static void print_progress(const struct lapse_revoke_progress *progress)
 {
-    (void)arg;
-    if (progress->last)
-        return;
     const struct lapse_barrier *barrier = &progress->barrier;
     uint32_t confirmed = barrier->enforced + barrier->received + barrier->failed + barrier->left;
     if (progress->committed)
@@ -140,20 +137,27 @@ static void print_progress(void *arg, const struct lapse_revoke_progress *progre
     }
 }
 
-/* Sends the revocation, and prints its progress until it has an outcome. send_revocation then retrieves that outcome
- * with the same request ID. */
-static lapse_result follow_revocation(const struct revocation *revocation, struct lapse_error *error)
+static void store_barrier(struct revocation *revocation, uint64_t epoch, const struct lapse_barrier *barrier)
 {
-    const struct cli *cli = revocation->outcome.cli;
-    const lapse_result result =
-        lapse_revoke_and_follow(cli->client, &revocation->args, cli->timeout_ms, print_progress, NULL, error);
-    return result.code == LAPSE_ABORTED ? lapse_ok() : result;
+    lapse_mutation_free(&revocation->done);
+    revocation->done = (struct lapse_mutation){.epoch = epoch, .revision = barrier->id, .time_ms = barrier->time_ms};
+    codec_copy(&schema_barrier, barrier, &revocation->done.barrier);
+}
+
+static void on_progress(void *revocation, const struct lapse_revoke_progress *progress)
+{
+    if (progress->last)
+        store_barrier(revocation, progress->epoch, &progress->barrier);
+    else
+        print_progress(progress);
 }
 
 static lapse_result call_revoke(struct revocation *revocation, struct lapse_error *error)
 {
     const struct cli *cli = revocation->outcome.cli;
     struct lapse_bulk_revoke_result bulk;
+    if (cli_given(cli, "progress") && cli_wait(cli) != LAPSE_WAIT_COMMITTED)
+        return lapse_revoke_and_follow(cli->client, &revocation->args, cli->timeout_ms, on_progress, revocation, error);
     if (!revocation->is_bulk)
         return lapse_revoke(cli->client, &revocation->args.revoke, cli->timeout_ms, &revocation->done, error);
     const lapse_result result =
@@ -167,20 +171,32 @@ static lapse_result call_revoke(struct revocation *revocation, struct lapse_erro
     return result;
 }
 
+/* Reads the grant for the table, unless the response had it. The table omits the grant if this read fails. */
+static void fetch_grant(struct revocation *revocation)
+{
+    const struct cli *cli = revocation->outcome.cli;
+    const struct lapse_get_args args = {.grant_id = revocation->outcome.grant_id};
+    struct lapse_grant_view view;
+    if (revocation->is_bulk || revocation->done.grant.id != NULL || cli_output(cli) != CLI_TABLE ||
+        !lapse_is_ok(lapse_get(cli->client, &args, cli->timeout_ms, &view, NULL)))
+        return;
+    codec_copy(&schema_grant, &view.grant, &revocation->done.grant);
+    lapse_grant_view_free(&view);
+}
+
 /* Stores the response in `revocation->done`. Also succeeds if the outcome is FAILED or NOT_ENDED. */
 static lapse_result send_revocation(struct revocation *revocation, struct lapse_error *error)
 {
-    struct cli_outcome *outcome = &revocation->outcome;
-    enum lapse_wait *wait = revocation->is_bulk ? &revocation->args.bulk_revoke.wait : &revocation->args.revoke.wait;
-    const bool follows = cli_given(outcome->cli, "progress") && *wait != LAPSE_WAIT_COMMITTED;
-    lapse_result result = follows ? follow_revocation(revocation, error) : lapse_ok();
-    if (!lapse_is_ok(result))
-        return result;
-    do
-        result = call_revoke(revocation, error);
-    while (outcome_retries(outcome, result, error, wait));
-    revocation->done.replayed &= !follows && outcome->failure.code == LAPSE_OK;
-    return result;
+    struct lapse_change change;
+    const lapse_result result = call_revoke(revocation, error);
+    if (!lapse_is_ok(result)) {
+        if (!outcome_fetch(&revocation->outcome, error, &change))
+            return result;
+        store_barrier(revocation, change.epoch, &change.barrier);
+        lapse_change_free(&change);
+    }
+    fetch_grant(revocation);
+    return lapse_ok();
 }
 
 static void print_revocation(struct revocation *revocation, bool has_matched)
@@ -234,9 +250,7 @@ static int report_earlier_end(struct revocation *revocation)
     /* A grant has no barrier of its own after an expiry, a release or a bulk revocation. */
     if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
         return error.code == LAPSE_NOT_FOUND ? exposures_report_grant(cli, args.grant_id) : cli_fail(&error);
-    revocation->done =
-        (struct lapse_mutation){.epoch = view.epoch, .revision = view.barrier.id, .time_ms = view.barrier.time_ms};
-    codec_copy(&schema_barrier, &view.barrier, &revocation->done.barrier);
+    store_barrier(revocation, view.epoch, &view.barrier);
     lapse_barrier_view_free(&view);
     return revocation->done.barrier.outcome == LAPSE_OUTCOME_ENFORCED ? CLI_OK : report_revocation(revocation);
 }

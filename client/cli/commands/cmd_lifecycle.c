@@ -128,11 +128,8 @@ static int cmd_confirm(struct cli *cli)
     const int code = outcome_begin(&outcome, cli, &args.request_id);
     if (code != CLI_OK)
         return code;
-    lapse_result result;
-    do
-        result = lapse_confirm_hold(cli->client, &args, cli->timeout_ms, &done, &error);
-    while (outcome_retries(&outcome, result, &error, &args.wait));
-    if (!lapse_is_ok(result))
+    const lapse_result result = lapse_confirm_hold(cli->client, &args, cli->timeout_ms, &done, &error);
+    if (!lapse_is_ok(result) && !outcome_fetch(&outcome, &error, &done))
         return cli_fail(&error);
     return outcome_report_change(&outcome, cli->operands[0], "is confirmed", &done);
 }

@@ -109,11 +109,8 @@ static int cmd_lock(struct cli *cli)
     if (code != CLI_OK)
         return code;
     warn_if_shortening(cli, &args.lock);
-    lapse_result result;
-    do
-        result = lapse_lock(cli->client, &args, cli->timeout_ms, &done, &error);
-    while (outcome_retries(&outcome, result, &error, &args.wait));
-    if (!lapse_is_ok(result))
+    const lapse_result result = lapse_lock(cli->client, &args, cli->timeout_ms, &done, &error);
+    if (!lapse_is_ok(result) && !outcome_fetch(&outcome, &error, &done))
         return cli_fail(&error);
     outcome.lists_remaining = kind != LAPSE_LOCK_POINT;
     const bool is_unverified = kind == LAPSE_LOCK_POINT && outcome.is_required && done.barrier.id == 0;

@@ -101,11 +101,8 @@ static int cmd_logout(struct cli *cli)
         if (code != CLI_OK)
             return code;
     }
-    lapse_result result;
-    do
-        result = lapse_log_out(cli->client, &args, cli->timeout_ms, &done, &error);
-    while (outcome_retries(&outcome, result, &error, &args.wait));
-    if (!lapse_is_ok(result))
+    const lapse_result result = lapse_log_out(cli->client, &args, cli->timeout_ms, &done, &error);
+    if (!lapse_is_ok(result) && !outcome_fetch(&outcome, &error, &done))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_TABLE)
         fputs(LOGOUT_NOTE, stderr);

@@ -160,14 +160,10 @@ static int cmd_offboard(struct cli *cli)
         code = known_name_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], evidence.subject);
     if (code != CLI_OK)
         return code;
-    lapse_result result;
-    do
-        result = lapse_offboard(cli->client, &args, cli->timeout_ms, &change, &error);
-    while (outcome_retries(&outcome, result, &error, &args.wait));
-    if (!lapse_is_ok(result))
+    const lapse_result result = lapse_offboard(cli->client, &args, cli->timeout_ms, &change, &error);
+    if (!lapse_is_ok(result) && !outcome_fetch(&outcome, &error, &change))
         return cli_fail(&error);
     outcome_await(&outcome, &change.barrier);
-    change.replayed = change.replayed && outcome.failure.code == LAPSE_OK;
     evidence.bulk_revocation_id = change.revision;
     code = lapse_is_ok(find_lock(cli, &evidence, change.time_ms, &since, &error)) ? CLI_OK : cli_fail(&error);
     if (code == CLI_OK)
