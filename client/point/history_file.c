@@ -17,11 +17,10 @@
 #include "client/lib/text/audit_line.h"
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
-#include "proto/preview.h"
 
 #define PATH_SIZE 640
 #define TEXT_SIZE 4096
-/* The member "version" of the history file. Releases 0.1 to 0.4 wrote none. */
+/* The member "version" of the history file. */
 #define HISTORY_VERSION 1
 
 /* One of the two history files, and its newest content. */
@@ -181,11 +180,6 @@ static lapse_result read_known(struct history_file *file, const char *text, stru
                    read_bytes(json, "hash", known.hash) && read_bytes(json, "recoveryKey", known.recovery_key);
     const json_int_t version = json_integer_value(json_object_get(json, "version"));
     json_decref(json);
-    if (is_read && version == 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s was written by " PREVIEW_RELEASE
-                          ": migrate the cluster (see CHANGELOG.md), then start once with --accept-new-history",
-                          file->known_text.path);
     if (!is_read || version != HISTORY_VERSION || known.epoch == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s is corrupt or has an unsupported format; start with --accept-new-history to rename the "

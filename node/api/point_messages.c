@@ -13,7 +13,6 @@
 #include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/api/normalize.h"
-#include "proto/preview.h"
 #include "store/operations/command_validate.h"
 
 /* Size of the string from which a report's request key is derived: "\1", a label, and 16 bytes in hexadecimal. The "\1"
@@ -171,9 +170,6 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
 {
     lapse_v1_SubscribeRequest message;
     lapse_result result = proto_decode(lapse_v1_SubscribeRequest_fields, bytes, &message, error);
-    if (lapse_is_ok(result) && message.which_kind == lapse_v1_SubscribeRequest_preview_registration_tag)
-        result = lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                            "this enforcement point runs " PREVIEW_RELEASE ": upgrade it (see CHANGELOG.md)");
     if (lapse_is_ok(result) && message.which_kind != lapse_v1_SubscribeRequest_registration_tag)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the first message must be the point's registration");
     if (lapse_is_ok(result))

@@ -11,9 +11,7 @@
 #include "base/bytes.h"
 #include "base/result.h"
 
-/* The level of release 0.5.0. Releases 0.1 to 0.4 had their own levels 1 to 4. The versions of the disk formats and
- * protocols are checked before any level is read, so a level of the old numbering is never compared with one of the new
- * numbering. */
+/* The level of release 0.5.0. */
 #define LEVEL_FIRST 1u
 /* The level of release 0.6.0. */
 #define LEVEL_SECOND 2u

@@ -92,7 +92,7 @@ void log_check_files(struct log *log);
  * log_open may fail. Any thread may call this function. */
 bool log_has_missing_files(const struct log *log);
 
-/* Returns FAILED_PRECONDITION if the directory was written by a release from 0.1 to 0.4. Reads only the identity, and
+/* Returns FAILED_PRECONDITION if the directory has an older format version. Reads only the identity, and
  * leaves all other faults to log_open. Call it before any other file of the directory is read or written. */
 lapse_result log_check_version(struct disk *disk, struct lapse_error *error) LAPSE_MUST_USE;
 

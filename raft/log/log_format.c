@@ -4,8 +4,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "proto/preview.h"
-
 #define DIGITS 20
 
 void segment_name(uint64_t first, char name[LOG_NAME_SIZE])
@@ -79,17 +77,16 @@ bool snapshot_meta_decode(struct slice body, struct snapshot_meta *meta)
 /* Protobuf field number of the format version, which is the first field of Identity and of SnapshotMeta. */
 #define VERSION_FIELD 1
 
-lapse_result log_reject_preview(struct slice body, const char *what, struct lapse_error *error)
+lapse_result log_reject_old_format(struct slice body, const char *what, struct lapse_error *error)
 {
     struct wire_reader reader = wire_reader(body);
     struct wire_field field;
     if (!wire_next(&reader, &field) || field.number != VERSION_FIELD || field.type != WIRE_VARINT ||
-        field.value != LOG_FORMAT_VERSION_PREVIEW)
+        field.value >= LOG_FORMAT_VERSION)
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                      "cannot use %.80s: it was written by " PREVIEW_RELEASE
-                      ". It was not modified. To migrate, " PREVIEW_MIGRATION,
-                      what);
+                      "cannot use %.80s: it has format version %" PRIu64 ", but this release reads only version %u",
+                      what, field.value, LOG_FORMAT_VERSION);
 }
 
 lapse_result log_fault(struct lapse_error *error, const char *name, uint64_t offset, const char *what)

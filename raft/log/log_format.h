@@ -9,7 +9,6 @@
 #include "raft/log_codecs.h"
 
 #define LOG_FORMAT_VERSION 2u
-#define LOG_FORMAT_VERSION_PREVIEW 1u /* The format of releases 0.1 to 0.4. */
 
 /* Size of a file name: two numbers of 20 digits, a suffix and a NUL. */
 #define LOG_NAME_SIZE 64
@@ -50,9 +49,9 @@ void snapshot_meta_encode(struct buf *out, const struct snapshot_meta *meta);
 /* `meta->configuration` receives a new blob that the caller owns, or NULL if the configuration is empty. */
 bool snapshot_meta_decode(struct slice body, struct snapshot_meta *meta);
 
-/* Returns FAILED_PRECONDITION if `body`, a verified Identity or SnapshotMeta, was written by a release from 0.1 to 0.4.
+/* Returns FAILED_PRECONDITION if `body`, a verified Identity or SnapshotMeta, has an older format version.
  * `what` names the directory or file in the message. */
-lapse_result log_reject_preview(struct slice body, const char *what, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result log_reject_old_format(struct slice body, const char *what, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns DATA_LOSS, with a message that names the file, the offset and what is wrong. */
 lapse_result log_fault(struct lapse_error *error, const char *name, uint64_t offset, const char *what);

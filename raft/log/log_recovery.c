@@ -91,7 +91,7 @@ lapse_result log_check_version(struct disk *disk, struct lapse_error *error)
     lapse_result result = lapse_ok();
     if (lapse_is_ok(file_load(disk, NAME_IDENTITY, &bytes, &len, NULL)) &&
         frame_parse(slice_of(bytes, len), FRAME_IDENTITY, &frame))
-        result = log_reject_preview(frame.body, "the data directory", error);
+        result = log_reject_old_format(frame.body, "the data directory", error);
     free(bytes);
     return result;
 }
@@ -107,7 +107,7 @@ lapse_result log_read_identity(struct disk *disk, struct log_identity *identity,
         return result;
     const bool is_intact = frame_parse(slice_of(bytes, len), FRAME_IDENTITY, &frame) && frame.size == len;
     if (is_intact)
-        result = log_reject_preview(frame.body, "the data directory", error);
+        result = log_reject_old_format(frame.body, "the data directory", error);
     if (lapse_is_ok(result) && !(is_intact && identity_decode(frame.body, &decoded)))
         result = log_corrupt(error, NAME_IDENTITY, 0, "the file is damaged or has a newer format");
     if (lapse_is_ok(result))

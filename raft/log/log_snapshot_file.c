@@ -158,7 +158,7 @@ static lapse_result reader_open(struct snapshot_reader *reader, struct snapshot_
     if (lapse_is_ok(result))
         result = reader_next(reader, FRAME_SNAPSHOT, false, &ended, error);
     if (lapse_is_ok(result))
-        result = log_reject_preview(reader->frame.body, reader->name, error);
+        result = log_reject_old_format(reader->frame.body, reader->name, error);
     if (!lapse_is_ok(result))
         return result;
     if (!snapshot_meta_decode(reader->frame.body, meta))

@@ -23,7 +23,6 @@
 #include "raft/peers/peer_health.h"
 
 #define PEER_PROTOCOL_VERSION 2
-#define PEER_PROTOCOL_VERSION_PREVIEW 1 /* The protocol of releases 0.1 to 0.4. */
 #define PEER_FRAME_HEADER 4
 #define PEER_RELEASE_SIZE 33
 #define PEER_ENDPOINT_SIZE 272

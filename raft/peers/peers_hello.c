@@ -5,7 +5,6 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
-#include "proto/preview.h"
 #include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
 
@@ -93,10 +92,6 @@ static lapse_result check_hello(const struct peer_link *link, const struct peer_
 {
     const struct peers *peers = link->peers;
     unsigned long long node = hello->node, wanted = link->id;
-    if (hello->version == PEER_PROTOCOL_VERSION_PREVIEW)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "node %llu runs " PREVIEW_RELEASE ". A rolling upgrade is not possible: " PREVIEW_MIGRATION,
-                          wanted);
     if (hello->version != PEER_PROTOCOL_VERSION)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "the peer uses version %llu of the peer protocol, but this node uses version %d; upgrade all "

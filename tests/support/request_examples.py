@@ -184,7 +184,7 @@ EXAMPLES = [
     # Enforcement points
     Example("Enforcement/GetBarrier", {"grant_id": "$revoked"}),
     Example("Enforcement/Subscribe", {"registration": REGISTRATION}, "proxy1"),
-    Example("Enforcement/Subscribe", {"preview_registration": {}}, "proxy1", code="PERMISSION_DENIED"),
+    Example("Enforcement/Subscribe", {"preview_registration": {}}, "proxy1", code="INVALID_ARGUMENT"),
     report(ping={"sequence": 1}),
     report(ack={}),
     report(session_started={"session": "$id", "grant_id": "$active", "sequence": 1}),

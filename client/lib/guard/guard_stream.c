@@ -3,12 +3,8 @@
 #include "base/check.h"
 #include "client/lib/guard/guard_internal.h"
 #include "proto/command/levels.h"
-#include "proto/preview.h"
 
 #define SUBSCRIBE_PATH "/lapse.v1.Enforcement/Subscribe"
-/* A guard always sends its registration first. Only nodes of 0.1 to 0.4, which expect it under another field number,
- * respond to it with this error. */
-#define PREVIEW_NODE_ERROR "the first message must be the point's registration"
 
 void guard_stream_cancel(struct lapse_guard *guard, const char *reason)
 {
@@ -466,8 +462,6 @@ static void record_close_reason(struct lapse_guard *guard, enum lapse_code code,
     struct lapse_error cause;
     if (guard->state.fenced)
         return; /* The guard's status message has already been set. */
-    if (code == LAPSE_INVALID_ARGUMENT && strcmp(message, PREVIEW_NODE_ERROR) == 0)
-        message = "the node runs " PREVIEW_RELEASE ": " PREVIEW_MIGRATION;
     if (guard_stream_is_cancelled(stream))
         (void)lapse_fail(&cause, stream->fault.code, "%s", stream->fault.message);
     else

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "raft/log/backup_file.h"
+#include "raft/log/log_format.h"
 #include "tests/unit/raft/log/log_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -100,4 +101,13 @@ Test(backup_file, a_missing_file_is_not_reported_as_corrupt)
     expect_eq(backup_open("/tmp/no-such-folder/a", &meta, &store, NULL).code, LAPSE_NOT_FOUND);
     expect_eq(backup_open("/tmp/no-such-backup", &meta, &store, NULL).code, LAPSE_NOT_FOUND);
     expect_eq(backup_open("/tmp/", &meta, &store, NULL).code, LAPSE_INVALID_ARGUMENT);
+}
+
+Test(backup_file, an_older_format_is_not_reported_as_damage)
+{
+    const uint8_t older[] = {1 << 3, LOG_FORMAT_VERSION - 1}, current[] = {1 << 3, LOG_FORMAT_VERSION};
+    struct lapse_error error;
+    expect(lapse_is_ok(log_reject_old_format(slice_of(current, sizeof current), "a.backup", &error)));
+    expect_eq(log_reject_old_format(slice_of(older, sizeof older), "a.backup", &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_str_eq(error.message, "cannot use a.backup: it has format version 1, but this release reads only version 2");
 }

@@ -631,19 +631,6 @@ Test(peers, another_protocol_version_is_refused)
     expect_turned_away(&rogue, "version 3 of the peer protocol");
 }
 
-Test(peers, a_node_of_a_preview_release_is_refused_with_the_migration)
-{
-    struct rogue rogue;
-    struct peer_hello hello = good_hello;
-    start_node(1, "lab-1");
-    rogue_connect(&rogue, "n2");
-    hello.version = 1;
-    hello.level = 4;
-    rogue_hello(&rogue, hello);
-    expect_turned_away(&rogue, "node 2 runs Lapse 0.1 to 0.4, which this release does not support. A rolling upgrade "
-                               "is not possible: run `lapse export`");
-}
-
 Test(peers, an_incoming_connection_with_the_local_identity_is_rejected)
 {
     struct rogue rogue;

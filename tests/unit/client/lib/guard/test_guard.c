@@ -647,20 +647,6 @@ Test(guard, permanent_errors_are_reported)
     end(&f);
 }
 
-Test(guard, a_node_of_a_preview_release_is_reported_with_the_migration)
-{
-    struct fixture f;
-    prepare(&f);
-    f.edge->refuses = LAPSE_INVALID_ARGUMENT;
-    f.edge->refusal = "the first message must be the point's registration"; /* the response of lapsed 0.4.0 */
-    open_guard(&f);
-    WAIT_FOR(&f.seen, f.seen.state == LAPSE_GUARD_FAILED);
-    expect_str_eq(verdict(&f), "FAILED");
-    expect_not_null(strstr(status_of(&f).message, "the node runs Lapse 0.1 to 0.4"));
-    expect_not_null(strstr(status_of(&f).message, "lapse export"));
-    end(&f);
-}
-
 Test(guard, restarts_when_the_cluster_has_lost_its_history)
 {
     struct fixture f;
