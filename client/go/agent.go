@@ -44,9 +44,8 @@ const (
 	poolSize       = 32
 	maxResponse    = 16 << 10
 
-	batchVersion = 2                     // The version of the agent's protocol that introduced batches and deferred recording.
-	batchSize    = 200                   // This many session names fit into the 16 KiB that the agent accepts.
-	batchDelay   = 25 * time.Millisecond // Maximum time for which confirmations are collected. A termination sends them immediately.
+	batchSize  = 200                   // This many session names fit into the 16 KiB that the agent accepts.
+	batchDelay = 25 * time.Millisecond // Maximum time for which confirmations are collected. A termination sends them immediately.
 )
 
 // ErrUnavailable is wrapped by the error of a check that has no result, because the agent is unreachable, misconfigured
@@ -94,7 +93,6 @@ type Agent struct {
 // A run is one registration of the program at the agent. It lasts until its event stream cannot be resumed.
 type run struct {
 	id      string
-	version int             // The version of the agent's protocol, or 0 for an agent of release 0.5.0.
 	lost    context.Context // Done when the run is over.
 	open    sync.WaitGroup  // Counts the run's entries in Agent.sessions.
 	drained chan struct{}   // Closed when the sessions of this run and of all earlier runs are confirmed.
@@ -223,7 +221,7 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	if err != nil {
 		return err
 	}
-	r := &run{id: greeting.Program, version: greeting.Version, lost: lost}
+	r := &run{id: greeting.Program, lost: lost}
 	r.flush, r.drained = make(chan struct{}, 1), make(chan struct{})
 	a.mu.Lock()
 	r.open.Add(1) // terminateRun releases this count, after which the run gets no new sessions.
@@ -273,9 +271,6 @@ func (a *Agent) dispatchEvents(r *run, stream *eventStream) error {
 				return err
 			}
 		}
-		if event.Connection != "" {
-			event.Connections = []string{event.Connection}
-		}
 		a.mu.Lock()
 		r.isInterrupted = false
 		for _, name := range event.Connections {
@@ -302,10 +297,6 @@ func (a *Agent) terminateRun(r *run, reason string) {
 
 // queueConfirmation schedules the report that a session is closed. The caller holds a.mu.
 func (a *Agent) queueConfirmation(r *run, name string) {
-	if r.version < batchVersion {
-		go a.confirm(r, name, []string{name})
-		return
-	}
 	r.closed = append(r.closed, name)
 	if !r.isConfirming {
 		r.isConfirming = true
@@ -327,9 +318,9 @@ func (a *Agent) confirmBatches(r *run) {
 		r.closed = nil
 		a.mu.Unlock()
 		for ; len(names) > batchSize; names = names[batchSize:] {
-			a.confirm(r, names[:batchSize], names[:batchSize])
+			a.confirm(r, names[:batchSize])
 		}
-		a.confirm(r, names, names)
+		a.confirm(r, names)
 		a.mu.Lock()
 		hasMore = len(r.closed) > 0
 		r.isConfirming = hasMore
@@ -337,11 +328,11 @@ func (a *Agent) confirmBatches(r *run) {
 	}
 }
 
-// confirm reports that sessions are closed, and removes them. ended is their names in the form that the agent accepts.
+// confirm reports that sessions are closed, and removes them.
 // Between two runs, the sessions are only removed. The next run then confirms them, either by its registration or when
 // its stream names them.
-func (a *Agent) confirm(r *run, ended any, names []string) {
-	isAccepted := a.report(r, "ended", ended)
+func (a *Agent) confirm(r *run, names []string) {
+	isAccepted := a.report(r, "ended", names)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, name := range names {
@@ -399,7 +390,7 @@ func (a *Agent) post(r *run, pool *http.Transport, path string, message any) (st
 	return response.StatusCode, body, err
 }
 
-// errorMessage returns the message in the body of an error. An agent of release 0.6.0 sends text instead of JSON.
+// errorMessage returns the message in the body of an error. The error for malformed HTTP is not JSON.
 func errorMessage(body []byte) string {
 	var failure struct{ Message string }
 	if json.Unmarshal(body, &failure) != nil || failure.Message == "" {
@@ -408,13 +399,11 @@ func errorMessage(body []byte) string {
 	return failure.Message
 }
 
-// An event is either the greeting, which has only Program and Version, or a request to terminate sessions.
+// An event is either the greeting, which has only Program, or a request to terminate sessions.
 // A keepalive is such a request without any sessions.
 type event struct {
 	Program, Reason, Detail string
-	Version                 int
 	Connections             []string
-	Connection              string // Replaces Connections before batchVersion.
 }
 
 // An eventStream reads the server-sent events of one run, over one connection at a time.

@@ -206,9 +206,6 @@ func (s *Session) Attach(conn net.Conn) {
 // Record makes the agent record the session in the audit log, however short it is. Call it before starting work that
 // must be audited individually, and abandon that work on failure. The error wraps ErrUnavailable.
 func (s *Session) Record() error {
-	if s.run.version < batchVersion {
-		return nil // This agent records all sessions.
-	}
 	status, body, err := s.agent.post(s.run, s.agent.checks, "/v1/connections", map[string]string{"program": s.run.id, "record": s.name})
 	if err != nil {
 		return fmt.Errorf("%w: %v", ErrUnavailable, err)

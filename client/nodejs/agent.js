@@ -15,7 +15,6 @@ const REQUEST_TIMEOUT_MS = 15000; // A check can wait for the cluster, if its gr
 const IDLE_TIMEOUT_MS = 5000; // Shorter than the agent's, so that the agent never closes a pooled connection.
 const RETRY_INTERVAL_MS = 200;
 const POOL_SIZE = 32;
-const BATCH_VERSION = 2; // The version of the agent's protocol that introduced batches and deferred recording.
 const BATCH_SIZE = 200; // This many session names fit into the 16 KiB that the agent accepts.
 const BATCH_DELAY_MS = 25; // Maximum time for which confirmations are collected. A termination sends them immediately.
 const ADDRESS_LENGTH_MAX = 45;
@@ -80,7 +79,7 @@ async function readBody(response) {
   return body.trim();
 }
 
-// Returns the message in the body of an error. An agent of release 0.6.0 sends text instead of JSON.
+// Returns the message in the body of an error. The error for malformed HTTP is not JSON.
 function errorMessage(body) {
   try {
     return JSON.parse(body).message ?? body;
@@ -158,7 +157,6 @@ class EventStream {
 // The program's sessions. A session whose handler does not finish outlives its run.
 class Registry {
   id; // The ID of the current run, or undefined between two runs.
-  isBatched = false; // False for an agent of release 0.5.0.
   sessions = new Map(); // The sessions that are open or whose confirmation is in progress, by name.
   #earlier; // While the run is draining, the names of the sessions of earlier runs.
   #drainedReport;
@@ -211,7 +209,6 @@ class Registry {
 
   // Schedules the report that a session is closed.
   queueConfirmation(name) {
-    if (!this.isBatched) return void this.#confirm(name);
     this.#closed.push(name);
     this.#batchTimer ??= setTimeout(() => this.flush(), BATCH_DELAY_MS);
   }
@@ -237,9 +234,8 @@ class Registry {
     await this.#drainedReport;
   }
 
-  startRun({ program, version }, isDraining) {
+  startRun({ program }, isDraining) {
     this.id = program;
-    this.isBatched = version >= BATCH_VERSION;
     this.#earlier = isDraining ? new Set(this.sessions.keys()) : undefined;
     this.#reportIfDrained();
   }
@@ -250,11 +246,11 @@ class Registry {
     this.#confirmations.destroy();
   }
 
-  // Reports that one session or an array of sessions is closed. Between two runs, the sessions are only removed. The
+  // Reports that an array of sessions is closed. Between two runs, the sessions are only removed. The
   // next run then confirms them, either by its registration or when its stream names them.
   async #confirm(ended) {
     while (this.id && !(await this.#report({ program: this.id, ended }))) await sleep(RETRY_INTERVAL_MS);
-    for (const name of [ended].flat()) this.#remove(name);
+    for (const name of ended) this.#remove(name);
   }
 
   // Reports once per draining run that the sessions of all earlier runs are closed.
@@ -274,7 +270,6 @@ class Registry {
   }
 
   async #record(name) {
-    if (!this.isBatched) return; // This agent records all sessions.
     try {
       const { status, body } = await this.#post(this.#checks, "/v1/connections", { program: this.id, record: name });
       if (status !== 200) throw new Error(`status ${status}: ${errorMessage(body)}`);
@@ -393,7 +388,7 @@ class Agent {
       if (event.program !== registry.id) registry.startRun(event, isDraining);
       return this.#options.onRegistered();
     }
-    for (const name of event.connections ?? [event.connection]) {
+    for (const name of event.connections) {
       if (registry.sessions.has(name)) registry.sessions.get(name)[terminate](event.reason, event.detail);
       else registry.queueConfirmation(name); // The response to the check, or the confirmation, was lost.
     }

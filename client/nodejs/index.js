@@ -4,8 +4,4 @@ export { trackExpress, trackFastify, trackSocketIo, trackWebSockets } from "./ad
 export { connect } from "./agent.js";
 export { sessionOf } from "./handlers.js";
 export { protectConnections, protectServer } from "./listeners.js";
-export {
-  rejectListenerProtection as protectRequests,
-  rejectListenerProtection as protectUpgrades,
-} from "./listeners.js";
 export { DeniedError, TerminatedError, UnavailableError } from "./session.js";

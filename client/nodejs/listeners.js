@@ -55,14 +55,6 @@ export function protectServer(agent, access, server) {
   return server;
 }
 
-// Replaces protectRequests and protectUpgrades of release 0.5.0.
-export function rejectListenerProtection() {
-  throw new TypeError(
-    "protectRequests and protectUpgrades have been removed, because other listeners of the server bypassed them; " +
-      "use protectServer(agent, access, server)",
-  );
-}
-
 export function protectConnections(agent, access, handler) {
   return (socket) =>
     serve(agent, socket.on("error", ignore), {

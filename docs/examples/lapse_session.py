@@ -462,7 +462,7 @@ async def _read_body(reader, status, length):
     body = await reader.readexactly(length)
     if status == 200 or body.startswith(b"{"):
         return json.loads(body)
-    return {"code": "unknown", "message": body.decode().strip()}  # An agent of release 0.6.0 sends errors as text.
+    return {"code": "unknown", "message": body.decode().strip()}  # The error for malformed HTTP is not JSON.
 
 
 # A forked child, such as the worker of a process pool, shares this process's sockets, and close() then has no effect on

@@ -26,7 +26,7 @@ paths:
         - name: version
           in: query
           required: true
-          description: Without this parameter, the agent sends the events of version 1, which this file omits.
+          description: The version of this protocol.
           schema: { type: integer, const: 2 }
         - name: Last-Event-ID
           in: header

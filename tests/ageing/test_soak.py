@@ -72,7 +72,7 @@ class Application:
         self.agent = Agent(cluster, name, cluster.nodes, True, point="termination = sessions\nlease-ms = 60000").start()
         eventually(f"{name} is ready", lambda: fetch(self.agent.port, "/readyz")[0] == 200)
         self.stream = http.client.HTTPConnection("127.0.0.1", self.agent.port)
-        self.stream.request("GET", "/v1/connections?program=soak")
+        self.stream.request("GET", "/v1/connections?version=2&program=soak")
         events = (json.loads(line[len("data:") :]) for line in self.stream.getresponse() if line.startswith(b"data:"))
         self.program = next(events)["program"]
         threading.Thread(target=self.discard, args=[events], daemon=True).start()

@@ -80,7 +80,6 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
                                      struct http1_server *server)
 {
     struct lapse_error error;
-    /* This parameter replaces "program", so that an agent of release 0.5.0 rejects it instead of ignoring it. */
     const char *draining = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "draining");
     const char *name =
         draining != NULL ? draining : MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "program");
@@ -90,17 +89,19 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
         return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_FAILED_PRECONDITION, NO_PROGRAMS);
     if (name == NULL)
         return http_respond_error(connection, MHD_HTTP_BAD_REQUEST, LAPSE_INVALID_ARGUMENT,
-                                  "the program name is missing; use GET " PROGRAM_EVENTS_PATH "?program=NAME");
+                                  "the program name is missing; use GET " PROGRAM_EVENTS_PATH
+                                  "?version=2&program=NAME");
+    if (version == NULL || atoi(version) < 2)
+        return http_respond_error(connection, MHD_HTTP_BAD_REQUEST, LAPSE_INVALID_ARGUMENT,
+                                  "version 1 of the protocol is not supported; add version=2 to the query, and read "
+                                  "the array \"connections\" of each event");
     struct events *events = mem_calloc(1, sizeof *events);
-    *events = (struct events){.stream = {.rest = suspend_stream,
-                                         .wake = resume_stream,
-                                         .arg = events,
-                                         .is_batched = version != NULL && atoi(version) >= 2,
-                                         .is_draining = draining != NULL},
-                              .programs = programs,
-                              .connection = connection,
-                              .server = server,
-                              .limited = http1_limited_connection(connection)};
+    *events = (struct events){
+        .stream = {.rest = suspend_stream, .wake = resume_stream, .arg = events, .is_draining = draining != NULL},
+        .programs = programs,
+        .connection = connection,
+        .server = server,
+        .limited = http1_limited_connection(connection)};
     lapse_result result = programs_attach(programs, name, id, &events->stream, &error);
     if (lapse_is_ok(result))
         return http_respond_events(connection, read_events, events, release_stream);

@@ -27,10 +27,9 @@
 #define DRAIN_TIMEOUT_US 3000000
 #define DRAIN_POLL_US 10000
 
-/* An EventSource hides comments, so the keepalive of version 2 is an event. The clients of release 0.7.0 ignore its
+/* An EventSource hides comments, so the keepalive is an event. The clients of release 0.7.0 ignore its
  * name, and parse its data as a termination. */
-#define KEEPALIVE_V1 ":\n\n"
-#define KEEPALIVE_V2 "event: keepalive\ndata: {\"connections\":[]}\n\n"
+#define KEEPALIVE "event: keepalive\ndata: {\"connections\":[]}\n\n"
 /* An EventSource's delay before it resumes, in milliseconds. Its default of 3 s would make a revocation fail. */
 #define RETRY_FIELD "retry: 200\n"
 
@@ -342,39 +341,32 @@ static json_t *take_unsent_name(struct program *program)
     return json_string(connection->name);
 }
 
-/* Returns the next termination event. In a batched stream, it names consecutive connections with the same cause. */
+/* Returns the next termination event, which names consecutive connections with the same cause. */
 static char *take_termination(struct program *program)
 {
-    json_t *cause = program->next_unsent->cause, *event = json_object();
-    if (program->stream->is_batched) {
-        json_t *names = json_array();
-        while (program->next_unsent != NULL && program->next_unsent->cause == cause &&
-               json_array_size(names) < LIMIT_PROGRAM_EVENT_CONNECTIONS)
-            CHECK(json_array_append_new(names, take_unsent_name(program)) == 0);
-        CHECK(json_object_set_new(event, "connections", names) == 0);
-    } else {
-        CHECK(json_object_set_new(event, "connection", take_unsent_name(program)) == 0);
-    }
+    json_t *cause = program->next_unsent->cause, *event = json_object(), *names = json_array();
+    while (program->next_unsent != NULL && program->next_unsent->cause == cause &&
+           json_array_size(names) < LIMIT_PROGRAM_EVENT_CONNECTIONS)
+        CHECK(json_array_append_new(names, take_unsent_name(program)) == 0);
+    CHECK(json_object_set_new(event, "connections", names) == 0);
     CHECK(json_object_update(event, cause) == 0);
     return format_event(event);
 }
 
 static char *next_event(struct program *program)
 {
-    const bool is_version_2 = program->stream->is_batched;
     if (program->needs_id) {
         program->needs_id = false;
         char text[2 * AGENT_PROGRAM_ID_SIZE + 60];
-        /* A program of version 1 may copy all members of this event into its checks. */
-        (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\"%s}\n%s\n", program->id, program->id,
-                       is_version_2 ? ",\"version\":2" : "", is_version_2 ? RETRY_FIELD : "");
+        (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\",\"version\":2}\n" RETRY_FIELD "\n",
+                       program->id, program->id);
         return mem_strdup(text);
     }
     if (program->next_unsent != NULL)
         return take_termination(program);
     bool pings = program->pings;
     program->pings = false;
-    return pings ? mem_strdup(is_version_2 ? KEEPALIVE_V2 : KEEPALIVE_V1) : NULL;
+    return pings ? mem_strdup(KEEPALIVE) : NULL;
 }
 
 bool programs_next(struct programs *programs, struct program_stream *stream, char **event)

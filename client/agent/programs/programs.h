@@ -33,7 +33,6 @@ struct program_stream {
     void (*rest)(void *arg); /* Called when no events are pending. */
     void (*wake)(void *arg); /* Called when events are pending again, and only after `rest`. */
     void *arg;
-    bool is_batched;  /* The program supports version 2 of the protocol, whose events name several connections. */
     bool is_draining; /* Connections of the program's earlier runs may still be open. */
     bool rests;       /* Private to programs.c. */
 };

@@ -10,14 +10,7 @@ import test from "node:test";
 import tls from "node:tls";
 import { promisify } from "node:util";
 
-import {
-  UnavailableError,
-  connect,
-  protectConnections,
-  protectRequests,
-  protectServer,
-  sessionOf,
-} from "@lapse/session";
+import { UnavailableError, connect, protectConnections, protectServer, sessionOf } from "@lapse/session";
 
 import { eventually, get, lapse, pkiFile, withFixture } from "./fixture.js";
 
@@ -412,5 +405,4 @@ test("a pipelining connection has one check at a time, and a limited number of w
 
 test("a server that cannot be protected is rejected", () => {
   assert.throws(() => protectServer({}, {}, http2.createServer()), /requires a server of node:http/);
-  assert.throws(() => protectRequests({}, {}, () => {}), /use protectServer/);
 });

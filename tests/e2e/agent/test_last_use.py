@@ -26,7 +26,7 @@ class LastUse(unittest.TestCase):
         cls.agent.wait_for("NO_GRANT")
         connection = http.client.HTTPConnection("127.0.0.1", cls.agent.port, harness.WAIT_TIMEOUT_S)
         cls.addClassCleanup(connection.close)
-        connection.request("GET", "/v1/connections?program=reports")
+        connection.request("GET", "/v1/connections?version=2&program=reports")
         cls.events = (json.loads(line[5:]) for line in connection.getresponse() if line.startswith(b"data:"))
         cls.program = next(cls.events)["program"]
 
@@ -55,7 +55,7 @@ class LastUse(unittest.TestCase):
 
     def expect_termination(self, name, reason):
         event = next(each for each in self.events if "reason" in each)
-        self.assertEqual((event["connection"], event["reason"]), (name, reason))
+        self.assertEqual((event["connections"], event["reason"]), ([name], reason))
         self.close(name)
 
     def has_state(self, grant, state):

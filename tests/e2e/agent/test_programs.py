@@ -49,7 +49,7 @@ class Unconfirmed(unittest.TestCase):
         """Opens the event stream, and returns the run's ID."""
         connection = http.client.HTTPConnection("127.0.0.1", agent.port, harness.WAIT_TIMEOUT_S)
         self.addCleanup(connection.close)
-        connection.request("GET", "/v1/connections?program=reports")
+        connection.request("GET", "/v1/connections?version=2&program=reports")
         self.stream = connection.getresponse()
         return json.loads(next(line for line in self.stream if line.startswith(b"data:"))[5:])["program"]
 

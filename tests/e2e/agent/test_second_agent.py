@@ -82,7 +82,7 @@ class SecondAgent(unittest.TestCase):
         agent = self.create_agent_in_service_directory("manual", "termination = sessions", settings).start()
         agent.wait_for("NO_CONNECTION")
         stream = self.enterContext(socket.create_connection(("127.0.0.1", agent.port)))
-        stream.sendall(b"GET /v1/connections?program=reports HTTP/1.0\r\nHost: localhost\r\n\r\n")
+        stream.sendall(b"GET /v1/connections?version=2&program=reports HTTP/1.0\r\nHost: localhost\r\n\r\n")
         for name in "history.json", "programs/reports":
             eventually(f"the agent has written {name}", (agent.state / name).exists)
         agent.stop(signal.SIGKILL)
@@ -100,7 +100,7 @@ class SecondAgent(unittest.TestCase):
         agent.args = ["setpriv", "--groups=0", *agent.args]
         agent.start().wait_for("NO_CONNECTION")
         with socket.create_connection(("127.0.0.1", agent.port), harness.WAIT_TIMEOUT_S) as stream:
-            stream.sendall(b"GET /v1/connections?program=planted HTTP/1.0\r\nHost: localhost\r\n\r\n")
+            stream.sendall(b"GET /v1/connections?version=2&program=planted HTTP/1.0\r\nHost: localhost\r\n\r\n")
             self.assertTrue(stream.recv(1))
             self.assertEqual(os.listdir(protected), ["passwd"])
 

@@ -114,12 +114,13 @@ class AgentProxy:
         return json.loads(body) if status == 200 else {"permit": False}
 
     def follow(self):
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.agent_port}/v1/connections?program=gate") as stream:
+        url = f"http://127.0.0.1:{self.agent_port}/v1/connections?version=2&program=gate"
+        with urllib.request.urlopen(url) as stream:
             for line in stream:
                 event = json.loads(line[6:]) if line.startswith(b"data: ") else {}
                 self.program = event.get("program", self.program)
-                if "connection" in event:
-                    self.cut(event["connection"])
+                for name in event.get("connections", []):
+                    self.cut(name)
 
     def cut(self, name):
         for side in self.open.get(name, []):

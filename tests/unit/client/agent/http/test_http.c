@@ -488,7 +488,7 @@ Test(agent_http, local_users_may_send_checks_only_when_listed)
     assert_says(ask_as(33, question), "HTTP/1.1 200 ");
     assert_says(ask_as(1001, question), "X-Lapse-Reason: FOREIGN_CALLER\r\n");
     assert_says(ask_as(1001, question), "permission denied for uid 1001");
-    assert_says(ask_as(1001, "GET /v1/connections?program=x HTTP/1.1\r\n" END), "FOREIGN_CALLER");
+    assert_says(ask_as(1001, "GET /v1/connections?version=2&program=x HTTP/1.1\r\n" END), "FOREIGN_CALLER");
     assert_says(ask_as(1001, "GET /healthz HTTP/1.1\r\n" END), "HTTP/1.1 200 ");
     config.http_callers = (struct agent_callers){.uids = {1001}, .n = 1};
     assert_says(ask_as(1001, question), "HTTP/1.1 200 ");

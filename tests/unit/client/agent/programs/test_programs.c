@@ -102,11 +102,12 @@ static void read_until(struct reader *reader, const char *text)
 static struct reader open_stream(const char *last_id, char id[33])
 {
     char request[256];
-    (void)snprintf(request, sizeof request,
-                   "GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n",
-                   last_id);
+    (void)snprintf(
+        request, sizeof request,
+        "GET /v1/connections?version=2&program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n",
+        last_id);
     struct reader reader = send_request(request);
-    read_until(&reader, "\"}\n\n");
+    read_until(&reader, "retry: 200\n\n");
     const char *at = strstr(reader.text, "id: ");
     expect_not_null(at, "%s", reader.text);
     memcpy(id, at + 4, 32);
@@ -169,7 +170,7 @@ Test(agent_programs, a_connection_ends_only_when_the_program_reports_it)
     request_check("\"permit\":true", id, "c18");
     expect_eq(guard.n_open, 2);
     end_access(0);
-    read_until(&stream, "data: {\"connection\":\"c17\",\"reason\":\"REVOKED\",\"detail\":\"laptop\\nlost\"");
+    read_until(&stream, "data: {\"connections\":[\"c17\"],\"reason\":\"REVOKED\",\"detail\":\"laptop\\nlost\"");
     expect_eq(guard.n_open, 2, "the stream alone confirms nothing");
     confirm_termination("{\"ended\":true}", id, "c17");
     expect_eq(guard.n_open, 1);
@@ -179,7 +180,7 @@ Test(agent_programs, a_connection_ends_only_when_the_program_reports_it)
     (void)close(stream.fd);
 }
 
-Test(agent_programs, version_2_terminates_and_confirms_the_connections_of_one_cause_together)
+Test(agent_programs, the_connections_of_one_cause_are_terminated_and_confirmed_together)
 {
     char id[33], name[8];
     struct reader stream = open_stream("", id);
@@ -245,7 +246,8 @@ Test(agent_programs, a_new_run_is_responsible_for_sessions_of_the_previous_run)
     char id[33], fresh[33];
     struct reader stream = open_stream("", id);
     request_check("\"permit\":true", id, "c1");
-    struct reader second = send_request("GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    struct reader second =
+        send_request("GET /v1/connections?version=2&program=proxy HTTP/1.1\r\nHost: localhost\r\n\r\n");
     read_until(&second, "HTTP/1.1 409 ");
     break_stream(&stream);
     expect_eq(guard.n_open, 1, "sessions of a silent program count as open");
@@ -267,8 +269,9 @@ Test(agent_programs, the_next_agent_confirms_nothing_before_the_program_reconnec
     stop_agent();
     start_agent();
     expect_eq(guard.n_scans, 0);
-    (void)snprintf(request, sizeof request,
-                   "GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n", id);
+    (void)snprintf(
+        request, sizeof request,
+        "GET /v1/connections?version=2&program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n", id);
     struct reader late = send_request(request);
     read_until(&late, "HTTP/1.1 410 ");
     read_until(&late, "close all of its connections");
@@ -304,16 +307,34 @@ Test(agent_programs, access_requires_a_connection_that_can_be_terminated)
     (void)close(stream.fd);
 }
 
+Test(agent_programs, version_1_is_rejected_and_confirms_no_connection)
+{
+    static const char *const queries[] = {"program=proxy", "version=1&program=proxy", "version=&draining=proxy"};
+    char id[33], request[128];
+    struct reader stream = open_stream("", id);
+    request_check("\"permit\":true", id, "c1");
+    break_stream(&stream);
+    for (size_t i = 0; i < ARRAY_LEN(queries); i++) {
+        (void)snprintf(request, sizeof request, "GET /v1/connections?%s HTTP/1.1\r\nHost: localhost\r\n\r\n",
+                       queries[i]);
+        stream = send_request(request);
+        read_until(&stream, "HTTP/1.1 400 ");
+        read_until(&stream, "add version=2");
+        (void)close(stream.fd);
+    }
+    expect_eq(guard.n_open, 1);
+}
+
 Test(agent_programs, a_wrong_name_and_a_web_page_are_refused)
 {
     struct reader reader = send_request("GET /v1/connections HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    read_until(&reader, "GET /v1/connections?program=NAME");
-    reader = send_request("GET /v1/connections?program=..%2Fx HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    read_until(&reader, "GET /v1/connections?version=2&program=NAME");
+    reader = send_request("GET /v1/connections?version=2&program=..%2Fx HTTP/1.1\r\nHost: localhost\r\n\r\n");
     read_until(&reader, "HTTP/1.1 400 ");
-    reader = send_request("GET /v1/connections?program=.x HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    reader = send_request("GET /v1/connections?version=2&program=.x HTTP/1.1\r\nHost: localhost\r\n\r\n");
     read_until(&reader, "HTTP/1.1 400 ");
     reader = send_request(
-        "GET /v1/connections?program=x HTTP/1.1\r\nHost: localhost\r\nOrigin: https://example.org\r\n\r\n");
+        "GET /v1/connections?version=2&program=x HTTP/1.1\r\nHost: localhost\r\nOrigin: https://example.org\r\n\r\n");
     read_until(&reader, "FOREIGN_CALLER");
 }
 
