@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "node/lapsed.h"
+#include "proto/command/levels.h"
 #include "raft/consensus/members.h"
 #include "raft/log/backup_file.h"
 #include "store/store.h"
@@ -15,7 +16,8 @@ const char lapsed_inspect_help[] =
     "Verifies a backup from `lapse cluster backup FILE`, loads it into memory, and prints a summary of its contents.\n"
     "It needs no cluster and changes nothing. It uses as much memory as a node with the same data.\n"
     "\n"
-    "Exit codes: 0 the backup can be restored, 65 the file is damaged or not a backup, 74 or 78 it cannot be read.\n"
+    "Exit codes: 0 the backup can be restored, 65 the file is damaged or not a backup, 74 or 78 it cannot be read\n"
+    "or is too old.\n"
     "\n"
     "Example:\n"
     "  lapsed inspect /var/backups/lapse/lapse.backup\n";
@@ -72,7 +74,8 @@ int lapsed_inspect(int n, char **args)
     if (!lapse_is_ok(backup_open(args[0], &meta, &store, &error)))
         return lapsed_fail(&error);
     print_backup(&meta, store);
+    const lapse_result result = level_require_supported(store_level(store), "the backup", "restore it", &error);
     blob_unref(meta.configuration);
     store_free(store);
-    return EX_OK;
+    return lapse_is_ok(result) ? EX_OK : lapsed_fail(&error);
 }

@@ -11,6 +11,7 @@
 #include "node/audit/db/audit_db.h"
 #include "node/config/bootstrap.h"
 #include "node/lapsed.h"
+#include "proto/command/levels.h"
 #include "raft/peers/directory_ids.h"
 #include "raft/replica/new_epoch.h"
 
@@ -85,6 +86,8 @@ static void print_base(const struct epoch_base *base)
            base->state.identity.node_id);
     printf("revision  %" PRIu64 "\n", store_revision(base->store));
     printf("time      %s\n", clock_utc_text(store_time_ms(base->store) / 1000, time));
+    const struct store_digest digest = store_digest(base->store);
+    printf("digest    %016" PRIx64 "%016" PRIx64 "\n", digest.words[0], digest.words[1]);
     /* Print the term of the last entry, because a log that ends in a later term is more up to date than a longer log
      * that ends in an earlier term. */
     printf("position  term %" PRIu64 ", entry %" PRIu64 "\n",
@@ -107,6 +110,9 @@ static lapse_result begin_audit(const char *data_dir, const struct store *store,
 static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, const struct restore_plan *plan,
                                 struct lapse_error *error)
 {
+    lapse_result result = level_require_supported(store_level(base->store), "this node", "recover it", error);
+    if (!lapse_is_ok(result))
+        return result;
     char cluster[CLUSTER_ID_SIZE];
     struct new_epoch epoch = {.address = plan->address,
                               .served = plan->operator_id,
@@ -118,7 +124,7 @@ static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, cons
     /* Discard the directory ids of all other nodes, which must join as new nodes from now on, and record that this
      * directory belongs to this node. */
     struct directory_ids empty_ids = {.disk = disk};
-    lapse_result result = directory_ids_save(&empty_ids, error);
+    result = directory_ids_save(&empty_ids, error);
     if (lapse_is_ok(result) && plan->from != NULL)
         result = begin_audit(plan->data_dir, base->store, error);
     if (lapse_is_ok(result))

@@ -36,7 +36,7 @@ const char lapsed_run_help[] =
     "\n"
     "Exit codes: 0 clean shutdown, 64 usage error, 65 damaged data, 70 internal error, 73 directory not empty,\n"
     "74 disk or network error (or a certificate or key is missing or incomplete), 75 expired certificate,\n"
-    "77 permission denied, 78 invalid configuration (or the node was removed, or its version is too old).\n"
+    "77 permission denied, 78 invalid configuration (or the node was removed, or the feature level is unsupported).\n"
     "\n"
     "Stable in every 1.x release: init, join, restore, --config, --check-config, --version.\n"
     "The other commands and the other flags above are changeable in a minor release.\n"

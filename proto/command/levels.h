@@ -19,6 +19,8 @@
 #define LEVEL_THIRD 3u
 /* The level of release 1.0.0. */
 #define LEVEL_FOURTH 4u
+/* The lowest level at which a node serves requests. The store keeps the rules of lower levels to replay old entries. */
+#define LEVEL_OLDEST LEVEL_THIRD
 
 /* The error message of a node that is too old. The arguments are the cluster's level and the node's highest level. */
 #define LEVEL_TOO_OLD                                                                                                  \
@@ -45,5 +47,9 @@ uint32_t level_of_command(struct slice command);
 /* Checks that a cluster at `level` accepts the command. Returns FAILED_PRECONDITION with upgrade instructions if it
  * does not. */
 lapse_result level_admits(uint32_t level, struct slice command, struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns FAILED_PRECONDITION if `level` is below LEVEL_OLDEST. The message names `what` is at that level, and `action`
+ * is what the operator must first do with the previous release. */
+lapse_result level_require_supported(uint32_t level, const char *what, const char *action,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

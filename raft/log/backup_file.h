@@ -12,9 +12,6 @@
  * is not a backup. Returns NOT_FOUND or UNAVAILABLE if it cannot be read. */
 lapse_result backup_open(const char *path, struct snapshot_meta *meta, struct store **store,
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* Verifies the file's checksums and reads its metadata, without building a store. */
-lapse_result backup_check(struct disk *disk, const char *name, struct snapshot_meta *meta,
-                          struct lapse_error *error) LAPSE_MUST_USE;
 /* Like backup_open, for the file `name` on `disk`. */
 lapse_result backup_read(struct disk *disk, const char *name, struct snapshot_meta *meta, struct store **store,
                          struct lapse_error *error) LAPSE_MUST_USE;

@@ -17,18 +17,6 @@ static lapse_result translate_backup_error(lapse_result result, const struct lap
     return lapse_is_ok(result) ? result : lapse_fail(error, result.code, "%s", fault->message);
 }
 
-lapse_result backup_check(struct disk *disk, const char *name, struct snapshot_meta *meta, struct lapse_error *error)
-{
-    struct disk_file *file = NULL;
-    struct lapse_error fault;
-    lapse_result result = disk->ops->open(disk, name, false, &file, error);
-    if (!lapse_is_ok(result))
-        return result;
-    result = snapshot_file_read(disk, file, name, meta, NULL, NULL, &fault);
-    disk->ops->close(disk, file);
-    return translate_backup_error(result, &fault, error);
-}
-
 lapse_result backup_read(struct disk *disk, const char *name, struct snapshot_meta *meta, struct store **store,
                          struct lapse_error *error)
 {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "raft/consensus/members.h"
 #include "raft/log/backup_file.h"
 #include "raft/replica/entry.h"
@@ -63,8 +64,12 @@ lapse_result epoch_install(struct disk *disk, uint64_t node_id, struct disk *fro
     struct snapshot_meta meta = {0};
     struct log *log = NULL;
     struct log_state state = {0};
+    struct store *store = NULL;
     /* Verify the backup before writing anything. */
-    lapse_result result = backup_check(from, name, &meta, error);
+    lapse_result result = backup_read(from, name, &meta, &store, error);
+    if (lapse_is_ok(result))
+        result = level_require_supported(store_level(store), "the backup", "restore it", error);
+    store_free(store);
     if (lapse_is_ok(result))
         result = log_format(disk, &identity, NULL, 0, error);
     if (lapse_is_ok(result))

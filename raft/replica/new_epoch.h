@@ -32,7 +32,7 @@ struct new_epoch {
 };
 
 /* Installs the backup `name` from the disk `from` in an empty data directory. Returns FAILED_PRECONDITION if the
- * directory already contains a log. */
+ * directory already contains a log, or if the backup's feature level is no longer supported. */
 lapse_result epoch_install(struct disk *disk, uint64_t node_id, struct disk *from, const char *name,
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Loads the node's state and keeps its log open until epoch_base_close. It fails like log_open, and also if an entry

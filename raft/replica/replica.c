@@ -123,6 +123,7 @@ lapse_result replica_start(struct replica *replica, struct log_state *state, str
     state->store = NULL;
     if (state->has_snapshot) {
         replica->applied = state->snapshot.index;
+        replica->replay_level = store_level(replica->store);
         replica->configuration = state->snapshot.configuration;
         replica->configuration_index = state->snapshot.configuration_index;
         state->snapshot = (struct snapshot_meta){0};
@@ -528,6 +529,9 @@ void replica_flush(struct replica *replica)
         replica_prefer_check(replica);
         replica_silence_update(replica);
         replica_apply(replica);
+        /* A leader's store is current once it has applied an entry of its own term, which precedes all leases. */
+        if (replica->term_entry != 0 && replica->applied >= replica->term_entry)
+            (void)replica_require_level(replica);
         replica_lease_flush(replica);
         replica_reads_flush(replica);
     }

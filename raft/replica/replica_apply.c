@@ -73,6 +73,8 @@ static lapse_result apply_item(struct replica *replica, uint64_t index, const st
     if (!lapse_is_ok(result))
         return result;
     store_apply(replica->store, &command, time_ms, replica->observer.on_event, replica->arg, &outcome);
+    if (command.type == COMMAND_INIT && replica->replay_level == 0)
+        replica->replay_level = store_level(replica->store);
     if (replica->observer.on_applied != NULL)
         replica->observer.on_applied(replica->arg, index, &command, &outcome);
     if (command.type == COMMAND_SET_TIME || command.type == COMMAND_MARK_TIME_UNVERIFIED ||
@@ -108,6 +110,16 @@ static lapse_result apply_commands(struct replica *replica, uint64_t index, cons
         result = apply_item(replica, index, &item, batch.time_ms, work, error);
     cluster_clock_applied(&replica->clock, store_time_ms(replica->store), replica->now.boot_us);
     return result;
+}
+
+bool replica_require_level(struct replica *replica)
+{
+    struct lapse_error error;
+    if (store_epoch(replica->store) == 0) /* An empty store has no level, whatever a faulty leader confirms. */
+        return true;
+    const lapse_result result =
+        level_require_supported(store_level(replica->store), "the cluster", "start all nodes", &error);
+    return replica_survived(replica, result, &error);
 }
 
 void replica_apply(struct replica *replica)

@@ -274,6 +274,7 @@ struct replica {
     uint64_t replay_end;   /* Index of the last entry that has been in the log since the start. */
     bool is_replay_paused; /* observer.may_replay has returned false in the last flush. */
     uint64_t snapshot_revision;
+    uint32_t replay_level; /* The feature level at which a replay would begin, or 0 until the store has one. */
 
     struct replica_writes writes;
     struct replica_reads reads;
@@ -286,6 +287,7 @@ struct replica {
     /* The snapshot's COMMIT job while observer.may_drop defers the compaction of the log, or NULL. */
     struct storage_job *held;
     uint64_t held_revision;  /* The store's revision in the snapshot that was saved last. */
+    uint32_t held_level;     /* The feature level of that snapshot. */
     struct store_view *view; /* The frozen state of the store that is being written as a snapshot or a backup. */
     struct replica_backup_state backup;
     uint64_t state_bytes; /* Size of the store at the last local snapshot. */
@@ -369,6 +371,10 @@ void replica_disk_check(struct replica *replica);
 int64_t replica_read_boot_us(const struct replica *replica);
 /* Applies the next committed entries, up to a limit on the work per call. */
 void replica_apply(struct replica *replica);
+/* Stops the replica and returns false if the store's feature level is no longer supported. Call it only when a quorum
+ * has confirmed that the store is current: a store that is empty, replaying or lagging can have a lower level than the
+ * cluster. */
+bool replica_require_level(struct replica *replica);
 /* Validates an entry that the leader has sent for `index`. Returns INVALID_ARGUMENT if this release cannot decode it or
  * its time is implausible. */
 lapse_result replica_can_apply(const struct replica *replica, uint64_t index, const struct message_entry *entry,

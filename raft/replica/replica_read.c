@@ -109,8 +109,11 @@ void replica_reads_finish(struct replica *replica, int64_t until_us)
         next = TAILQ_NEXT(read, link);
         if (read->whole_log_until_us != 0 && read->whole_log_until_us <= replica->now.boot_us)
             read->end = 0;
-        if (read->index <= replica->applied && read->end <= replica->applied)
-            move_read(reads, read, READ_FINISHED);
+        if (read->index > replica->applied || read->end > replica->applied)
+            continue;
+        if (!replica_require_level(replica))
+            break; /* The stop has failed all waiting reads. */
+        move_read(reads, read, READ_FINISHED);
     }
     for (uint32_t n = reads->lengths[READ_FINISHED]; n > 0 && !TAILQ_EMPTY(&reads->lists[READ_FINISHED]); n--) {
         struct replica_read *read = TAILQ_FIRST(&reads->lists[READ_FINISHED]);

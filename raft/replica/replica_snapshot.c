@@ -14,6 +14,7 @@
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 
 #define RETRY_US (10ll * 1000 * 1000)
 /* A follower counts as running if it has sent a frame within this time. */
@@ -37,6 +38,15 @@ static uint64_t due_bytes(const struct replica *replica)
 {
     uint64_t share = replica->state_bytes / STATE_PER_LOG;
     return share > replica->options.snapshot_bytes ? share : replica->options.snapshot_bytes;
+}
+
+/* Returns true if a restart would replay entries of an earlier feature level. A snapshot then allows a later release to
+ * drop that level's rules. */
+static bool has_old_entries(const struct replica *replica)
+{
+    const uint32_t level = store_level(replica->store);
+    return level >= LEVEL_OLDEST && replica->replay_level < level &&
+           tail_at(consensus_tail(replica->core), replica->applied) != NULL;
 }
 
 static bool is_due(const struct replica *replica, uint64_t percent)
@@ -175,6 +185,7 @@ static void start_snapshot(struct replica *replica)
     replica->state_bytes = counts.bytes;
     replica->taking = true;
     replica->held_revision = store_revision(replica->store);
+    replica->held_level = store_level(replica->store);
     struct storage_job *job = replica_job(STORAGE_SAVE);
     job->meta = replica_snapshot_meta(replica);
     job->view = replica->view;
@@ -188,7 +199,8 @@ void replica_snapshot_maybe_take(struct replica *replica)
         return;
     bool wants = !replica->taking && replica->view == NULL && replica->configuration != NULL &&
                  !replica_receiving_busy(replica) && !consensus_installing(replica->core) &&
-                 replica->now.boot_us >= replica->snapshot_retry_us && is_due(replica, 100);
+                 replica->now.boot_us >= replica->snapshot_retry_us &&
+                 (is_due(replica, 100) || has_old_entries(replica));
     if (wants && may_write_snapshot(replica))
         start_snapshot(replica);
     /* A backup does not wait for other nodes' snapshots. It is announced like a snapshot, because it costs as much, so
@@ -222,6 +234,7 @@ void replica_snapshot_committed(struct replica *replica, struct storage_job *job
     lapse_result result = consensus_snapshot_taken(replica->core, replica_now_ms(replica), &job->meta,
                                                    replica->options.trailing_entries, &error);
     replica->snapshot_revision = replica->held_revision;
+    replica->replay_level = replica->held_level;
     replica->taking = false;
     if (replica_survived(replica, result, &error))
         replica->snapshots_taken++;
@@ -240,6 +253,7 @@ void replica_swap_store(struct replica *replica, struct store *store, const stru
     replica->store_generation++;
     replica->applied = meta->index;
     replica->replay_end = 0;
+    replica->replay_level = store_level(store);
     replica->snapshot_revision = store_revision(store);
     replica_set_configuration(replica, meta->configuration, meta->configuration_index);
     cluster_clock_applied(&replica->clock, store_time_ms(store), replica->now.boot_us);

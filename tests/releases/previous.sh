@@ -5,6 +5,9 @@ previous_commit=7d5f142f45592cb1464834ab033cd4278baa280a
 # shellcheck disable=SC2034 # The tests read it.
 previous_version=0.7.0
 previous=$root/build-previous/$previous_commit
+# Release 0.6.0, which creates clusters at a feature level that is no longer supported.
+# shellcheck disable=SC2034
+older_commit=534515aa0f1d07cc749b32610b3e93a923912081
 
 # Copies the sources from the Git history to $previous, unless they are there. Exits with 77 (skipped) if the history lacks them.
 unpack_previous_release() {

@@ -77,10 +77,10 @@ class RecordedCluster(Cluster):
         self.stack.close()
         super().__exit__(*details)
 
-    def unpack(self, release, snapshot=True):
+    def unpack(self, release, snapshot=True, name="files"):
         """Extracts the release's files into the cluster's directory. Without `snapshot`, the node must apply its whole
         log."""
-        with tarfile.open(release / "files.tar.xz") as archive:
+        with tarfile.open(release / f"{name}.tar.xz") as archive:
             for member in archive:
                 path = self.dir / member.name
                 if member.isdir():
@@ -88,8 +88,8 @@ class RecordedCluster(Cluster):
                 elif snapshot or path.suffix != ".snapshot":
                     path.touch(mode=0o600)
                     path.write_bytes(archive.extractfile(member).read())
-        for name in ("audit.jsonl", "keys.json"):
-            shutil.copy(release / name, self.dir)
+        for export in ("audit.jsonl", "keys.json"):
+            shutil.copy(release / export, self.dir)
         run(LAPSED, "confirm-move", "--data-dir", self.node.dir)
 
     def start_node(self):

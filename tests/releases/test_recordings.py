@@ -4,6 +4,7 @@ describes the recordings."""
 import collections
 import functools
 import json
+import os
 import re
 import shutil
 import unittest
@@ -20,7 +21,7 @@ from tests.releases.recording import (
     is_allowed,
     read_steps,
 )
-from tests.support.harness import LAPSED, eventually, run
+from tests.support.harness import LAPSED, WAIT_TIMEOUT_S, eventually, run
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -75,15 +76,112 @@ def find_differences(recorded, current, ids, path=""):
 
 
 class Recordings:
-    """The tests of one release, whose directory is `release`."""
+    """The tests of one release, whose directory is `release`. `archive` names the files on which a node serves, and
+    `description` has their time and state."""
 
     def setUp(self):
         self.expected = json.loads((self.release / "expected.json").read_text())
-        self.cluster = self.enterContext(RecordedCluster(self.expected["time_s"]))
+        self.served = json.loads((self.release / self.description).read_text())
+        self.cluster = self.enterContext(RecordedCluster(self.served["time_s"]))
         self.node = self.cluster.node
 
     def assert_compatible(self, recorded, current, name):
         self.assertEqual(list(find_differences(recorded, current, {}, name)), [])
+
+    def assert_audit_is_kept(self, revision):
+        """The audit database has every record up to `revision`, and the recorded export is still valid."""
+        cluster = self.cluster
+        recorded, current, keys = cluster.dir / "audit.jsonl", cluster.dir / "current.jsonl", cluster.dir / "keys.json"
+        cluster.lapse("ops", "audit", "verify", recorded, "--keys", keys)
+        current.write_text(cluster.output("ops", "audit", "export"))
+        keys.write_text(keys.read_text() + cluster.output("ops", "audit", "keys"))
+        cluster.lapse(
+            "ops", "audit", "verify", current, "--keys", keys, "--head", cluster.dir / "agent/audit-head.json"
+        )
+        old, new = (
+            [line["record"] for line in map(json.loads, path.read_text().splitlines()) if "record" in line]
+            for path in (recorded, current)
+        )
+        self.assertEqual(len(new), revision)
+        self.assertEqual(len(old), int(self.expected["status"]["revision"]))
+        self.assertEqual(
+            [(record["event"], record["hash"]) for record in new[: len(old)]],
+            [(record["event"], record["hash"]) for record in old],
+        )
+        self.assertEqual(list(self.node.dir.rglob("*.bad-*")), [])
+
+    def test_an_agent_starts_on_its_state_directory(self):
+        self.cluster.unpack(self.release, name=self.archive)
+        self.cluster.start_node()
+        _, port = self.cluster.start_agent(self.node.endpoint)
+        self.assertEqual(
+            [is_allowed(port, f"recorded/{name}") for name in ("in-snapshot", "in-log", "pending")], [True, True, False]
+        )
+
+
+class OlderRecordings(Recordings):
+    """The further tests of a release whose feature level is no longer supported."""
+
+    archive, description = "raised", "raised.json"
+
+    def run_rejected(self, *args):
+        done = run(LAPSED, *args, check=False, timeout=WAIT_TIMEOUT_S)
+        self.assertEqual(done.returncode, os.EX_CONFIG, done.stderr)
+        self.assertRegex(done.stderr, "requires level 3; .* with Lapse 0.7.0, run `lapse cluster upgrade`")
+
+    def assert_stored_state(self):
+        output = run(LAPSED, "recover", "--data-dir", self.node.dir).stdout
+        for key in "cluster", "revision", "digest":
+            self.assertRegex(output, rf"{key} +{self.expected['status'][key]}[,\n]")
+
+    def test_the_data_directory_is_replayed_but_not_served(self):
+        self.cluster.unpack(self.release)
+        self.assert_stored_state()
+        self.run_rejected("recover", "--yes", "--data-dir", self.node.dir)
+        self.run_rejected(*self.node.flags())
+        self.assertEqual(len(list(self.node.dir.glob("*.snapshot"))), 1)
+        next(self.node.dir.glob("*.snapshot")).unlink()
+        self.assert_stored_state()
+
+    def test_the_backup_is_rejected(self):
+        self.cluster.unpack(self.release)
+        backup, target = self.cluster.dir / "lapse.backup", self.cluster.dir / "restored"
+        self.run_rejected("inspect", backup)
+        self.run_rejected("restore", "--from", backup, "--node-id=1", "--address=127.0.0.1:7401", "--data-dir", target)
+        self.assertEqual(list(target.glob("*")), [])
+
+    def start_raised(self, snapshot):
+        """The node must reach the state of release 0.7.0, both by replay and from the snapshot that it then takes."""
+
+        def has_current_snapshot():
+            paths = self.node.dir.glob("*.snapshot")
+            return any(run(LAPSED, "inspect", path, check=False).returncode == 0 for path in paths)
+
+        raised = self.served["status"]
+        self.cluster.unpack(self.release, snapshot, self.archive)
+        self.assertFalse(has_current_snapshot())
+        for _ in range(2):
+            self.cluster.start_node()
+            self.assert_compatible(raised, self.cluster.query("cluster", "status")[0], "cluster status")
+            eventually("the node has a snapshot of the current level", has_current_snapshot)
+            self.assert_audit_is_kept(int(raised["revision"]))
+            self.node.kill()
+
+    def test_a_raised_cluster_starts_from_an_old_snapshot(self):
+        self.start_raised(snapshot=True)
+
+    def test_a_raised_cluster_starts_from_its_log_alone(self):
+        self.start_raised(snapshot=False)
+
+
+class SupportedRecordings(Recordings):
+    """The further tests of a release that may run beside the current version."""
+
+    archive, description = "files", "expected.json"
+
+    @functools.cached_property
+    def schema(self):
+        return Schema(self.release)
 
     def assert_recorded_state(self):
         self.assert_compatible(self.expected["status"], self.cluster.query("cluster", "status")[0], "cluster status")
@@ -97,24 +195,7 @@ class Recordings:
         self.assertIn("snapshot_index", cluster.query("cluster", "status")[0])
         for query, output in self.expected["queries"].items():
             self.assert_compatible(output, cluster.query(*query.split()), query)
-
-        # The audit database still has every record, and the recorded export is still valid.
-        recorded, current, keys = cluster.dir / "audit.jsonl", cluster.dir / "current.jsonl", cluster.dir / "keys.json"
-        cluster.lapse("ops", "audit", "verify", recorded, "--keys", keys)
-        current.write_text(cluster.output("ops", "audit", "export"))
-        keys.write_text(keys.read_text() + cluster.output("ops", "audit", "keys"))
-        cluster.lapse(
-            "ops", "audit", "verify", current, "--keys", keys, "--head", cluster.dir / "agent/audit-head.json"
-        )
-        old, new = (
-            [line["record"] for line in map(json.loads, path.read_text().splitlines()) if "record" in line]
-            for path in (recorded, current)
-        )
-        self.assertEqual(len(old), int(self.expected["status"]["revision"]))
-        self.assertEqual(
-            [(record["event"], record["hash"]) for record in new], [(record["event"], record["hash"]) for record in old]
-        )
-        self.assertEqual(list(self.node.dir.rglob("*.bad-*")), [])
+        self.assert_audit_is_kept(int(self.expected["status"]["revision"]))
 
     def test_a_short_lock_follows_the_rule_of_the_recorded_feature_level(self):
         self.cluster.unpack(self.release)
@@ -132,14 +213,7 @@ class Recordings:
         self.cluster.unpack(self.release, snapshot=False)
         self.cluster.start_node()
         self.assert_recorded_state()
-
-    def test_an_agent_starts_on_its_state_directory(self):
-        self.cluster.unpack(self.release)
-        self.cluster.start_node()
-        _, port = self.cluster.start_agent(self.node.endpoint)
-        self.assertEqual(
-            [is_allowed(port, f"recorded/{name}") for name in ("in-snapshot", "in-log", "pending")], [True, True, False]
-        )
+        self.assertEqual(list(self.node.dir.glob("*.snapshot")), [], "the feature level has not changed")
 
     def test_the_backup_is_restored(self):
         cluster = self.cluster
@@ -151,14 +225,6 @@ class Recordings:
             [(grant["resource"], grant["state"]) for grant in cluster.query("list", "--subject", "user:requester1")],
             [("recorded/in-snapshot", "ACTIVE")],
         )
-
-
-class SupportedRecordings(Recordings):
-    """The further tests of a release that may run beside the current version."""
-
-    @functools.cached_property
-    def schema(self):
-        return Schema(self.release)
 
     def test_the_current_client_sends_no_new_field_by_default(self):
         """A node rejects a write with a field that it does not support, so such a default would break an upgrade."""
@@ -287,5 +353,5 @@ class SupportedRecordings(Recordings):
 
 for directory in RELEASES:
     name = "Release_" + directory.name.replace(".", "_")
-    tests = SupportedRecordings if directory in SUPPORTED_RELEASES else Recordings
+    tests = SupportedRecordings if directory in SUPPORTED_RELEASES else OlderRecordings
     globals()[name] = type(name, (tests, unittest.TestCase), {"release": directory})

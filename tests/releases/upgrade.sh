@@ -2,8 +2,9 @@
 # Usage: tests/releases/upgrade.sh [--keep DIRECTORY]
 #
 # Builds the previous release from the Git history in build-previous/, and tests the rolling upgrade from it to the
-# programs in build/ (tests/chaos/upgrade.py), the rollback of an agent (test_agent_rollback.py), and the previous
-# clients (test_previous_clients.py). The tests require root and spare CPU, and take about eight minutes.
+# programs in build/ (tests/chaos/upgrade.py), the rollback of an agent (test_agent_rollback.py), the previous clients
+# (test_previous_clients.py), and clusters that release 0.6.0 has created (test_older_clusters.py).
+# The tests require root and spare CPU, and take about eight minutes.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/previous.sh"
@@ -15,5 +16,10 @@ esac
 unpack_previous_release
 root=$previous configure "$previous/build" gcc -Dtests=disabled -Dauto_features=enabled
 run_step "$previous/build.log" 'Building the previous release' ninja -C "$previous/build"
-LAPSE_PREVIOUS_BUILD=$previous/build run_pytest "$root"/tests/releases/test_{agent_rollback,previous_clients}.py
+older=$root/build-previous/$older_commit
+previous_commit=$older_commit previous=$older unpack_previous_release
+root=$older configure "$older/build" gcc -Dtests=disabled -Doptimization=0 -Ddebug=false -Dwerror=false
+run_step "$older/build.log" 'Building release 0.6.0' ninja -C "$older/build" node/lapsed client/lapse
+LAPSE_OLDER_BUILD=$older/build LAPSE_PREVIOUS_BUILD=$previous/build \
+  run_pytest "$root"/tests/releases/test_{agent_rollback,previous_clients,older_clusters}.py
 PYTHONPATH=$root exec /usr/bin/python3 -m tests.chaos.upgrade "$previous/build" "$@"

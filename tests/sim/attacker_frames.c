@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "raft/log/log.h"
 #include "raft/replica/entry.h"
 #include "tests/sim/attacker.h"
@@ -187,10 +188,12 @@ static struct blob *save_snapshot(struct store_view *view, const struct snapshot
 /* Returns a snapshot of a cluster in which the attacker has all roles. */
 static struct blob *draw_snapshot(const struct snapshot_meta *meta)
 {
-    const struct command init = {
-        .type = COMMAND_INIT,
-        .init = {
-            .epoch = 1, .cluster = slice_str("other-1"), .first_operator = slice_str("user:thief"), .roles = ROLE_ALL}};
+    const struct command init = {.type = COMMAND_INIT,
+                                 .init = {.epoch = 1,
+                                          .feature_level = LEVEL_OLDEST,
+                                          .cluster = slice_str("other-1"),
+                                          .first_operator = slice_str("user:thief"),
+                                          .roles = ROLE_ALL}};
     struct store *store = store_new(NULL);
     struct store_outcome outcome;
     store_apply(store, &init, SIM_EPOCH_WALL_MS, NULL, NULL, &outcome);
