@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "client/cli/output.h"
+#include "proto/command/levels.h"
 
 void cluster_check_set_target(struct cluster_check *cluster_check, const char *check, const char *target, ...)
 {
@@ -87,7 +88,7 @@ static void print_finding(struct cluster_check *check, size_t i)
 
 bool cluster_check_passes(struct cluster_check *check)
 {
-    bool passes = check->best->has_findings;
+    bool passes = true;
     for (size_t i = 0; i < check->n_findings; i++) {
         const struct lapse_finding *finding = check->findings[i];
         if (finding != NULL && strcmp(finding->category, check->check) == 0 &&
@@ -106,9 +107,9 @@ void cluster_check_report_other_findings(struct cluster_check *check)
             print_finding(check, i);
     for (const struct cluster_check_node *node = check->nodes; node < check->nodes + check->n_nodes; node++) {
         cluster_check_set_target(check, "health", "node %" PRIu64, node->status.node_id);
-        if (!node->has_findings)
-            cluster_check_report(
-                check, CLUSTER_CHECK_WARNING, "Upgrade the node, or run this command with the `lapse` of its release.",
-                "runs %s and reports no findings, so its disk and certificates are not checked", node->status.version);
+        if (node->serves && node->status.level < LEVEL_OLDEST)
+            cluster_check_report(check, CLUSTER_CHECK_FAILED,
+                                 "Before you upgrade a node beyond 0.7.0, run: lapse cluster upgrade",
+                                 "is at feature level %u, which this release does not support", node->status.level);
     }
 }

@@ -25,7 +25,6 @@ struct cluster_check_node {
     char *endpoint;
     struct lapse_client *client; /* A client that connects to this node only. */
     struct lapse_cluster_status status;
-    bool has_findings;             /* The node's release reports findings. */
     bool serves;                   /* The node has served a read that a quorum confirmed. */
     struct lapse_error read_error; /* The reason why `serves` is false. */
     /* The smallest offset of the node's clock from this machine's that fits the measurement; negative if the node is

@@ -20,8 +20,6 @@ static void list_certificates(struct cluster_check *check)
     const struct lapse_cluster_status *status = &check->best->status;
     int64_t ca_expires_ms = status->ca_expires_ms;
     for (const struct cluster_check_node *node = check->nodes; node < check->nodes + check->n_nodes; node++) {
-        if (!node->has_findings)
-            continue;
         cluster_check_set_target(check, "certificate", "node %" PRIu64, node->status.node_id);
         list_certificate(check, "its earliest-expiring certificate", node->status.first_certificate_expires_ms);
         ca_expires_ms = min_i64(ca_expires_ms, node->status.ca_expires_ms);

@@ -10,7 +10,6 @@
 #include "client/cli/cluster_check.h"
 #include "client/cli/lists.h"
 #include "client/lib/text/value.h"
-#include "proto/command/levels.h"
 
 static const struct cluster_check_node *node_with_id(const struct cluster_check *check, uint64_t id)
 {
@@ -89,8 +88,6 @@ static void try_endpoint(struct cluster_check *check, const char *endpoint, bool
                              status->node_id, me.revision);
         lapse_found_free(&me);
     }
-    const struct lapse_node_status *own = cluster_view_find_member(&node.status, status->node_id);
-    node.has_findings = status->n_findings > 0 || (own != NULL && own->level >= LEVEL_THIRD);
     node.endpoint = mem_strdup(endpoint);
     check->nodes[check->n_nodes++] = node;
 }
@@ -216,11 +213,10 @@ static void check_audit(struct cluster_check *check, const struct cluster_check_
 {
     const struct lapse_node_status *own = cluster_view_find_member(&node->status, node->status.node_id);
     cluster_check_set_target(check, "audit", "node %" PRIu64, node->status.node_id);
-    if (node->has_findings && !cluster_check_passes(check))
+    if (!cluster_check_passes(check))
         return;
     if (own == NULL || own->audit_revision == 0)
-        cluster_check_report(check, CLUSTER_CHECK_WARNING,
-                             "Upgrade the node if it runs 0.6.0. Otherwise check its log: journalctl -u lapsed",
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, "Check its log: journalctl -u lapsed",
                              "does not report which audit records it has");
     else if (own->audit_revision < node->status.revision && node->serves && !serves_audit_head(check, node))
         cluster_check_report(check, CLUSTER_CHECK_FAILED,
@@ -236,7 +232,7 @@ static void check_clock(struct cluster_check *check, const struct cluster_check_
     char by[VALUE_TIME_SIZE];
     cluster_check_set_target(check, "clock", "node %" PRIu64, node->status.node_id);
     duration_format(llabs(node->clock_ahead_ms), by, sizeof by);
-    const bool passes = !node->has_findings || cluster_check_passes(check);
+    const bool passes = cluster_check_passes(check);
     if (llabs(node->clock_ahead_ms) > CLI_CLOCK_DIFFERS_MS)
         cluster_check_report(check, CLUSTER_CHECK_WARNING, "Enable NTP on both machines: timedatectl set-ntp true",
                              "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
@@ -318,8 +314,6 @@ static bool is_better(const struct cluster_check_node *node, const struct cluste
 {
     if (node->serves != other->serves)
         return node->serves;
-    if (node->has_findings != other->has_findings)
-        return node->has_findings;
     return cluster_view_is_better(&node->status, &other->status);
 }
 

@@ -1,13 +1,11 @@
 #include "client/cli/voters.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "client/lib/membership.h"
 #include "client/rpc.h"
 #include "proto/command/levels.h"
 
@@ -16,7 +14,6 @@
 #define ROUND_MS 3000
 /* The responding node needs up to this time to report a voter that had just frozen as unresponsive. */
 #define DETECTION_MS 1500
-#define NODE_TIMEOUT_MS 2000u
 /* The audit log is checked after the Raft log, and a restarted node keeps its audit records. */
 #define AUDIT_ADVICE ". It is safe to restart another node, but do not remove or erase one yet"
 
@@ -24,97 +21,31 @@
 struct voters {
     struct voter {
         uint64_t id, log_index, audit_revision, audit_missing_records;
-        bool needs_query;   /* Only the node itself can report these figures reliably. */
         bool reports_links; /* The responding node's findings cover this voter's links. */
     } list[LIMIT_PEERS];
     uint32_t n;
 };
 
-/* A leader of 0.5.0 can fill a slow link with resent entries, so a node that has all entries may still be cut off. */
-static bool serves_quorum_read(struct lapse_client *client)
-{
-    struct lapse_found found;
-    if (!lapse_is_ok(lapse_find(client, NULL, NODE_TIMEOUT_MS, &found, NULL)))
-        return false;
-    lapse_found_free(&found);
-    return true;
-}
-
-static void read_own_figures(struct lapse_client *client, const struct lapse_cluster_status *status,
-                             struct voter *voter)
-{
-    const struct lapse_node_status *own = cluster_view_find_member(status, status->node_id);
-    struct lapse_audit_head newest;
-    voter->log_index = status->applied_index;
-    if (own == NULL)
-        return;
-    voter->audit_revision = own->audit_revision;
-    voter->audit_missing_records = own->audit_missing_records;
-    /* A node of 0.6.0 signs only the part of its audit log that precedes all gaps. */
-    if (own->level < LEVEL_THIRD && lapse_is_ok(lapse_audit_head(client, NULL, NODE_TIMEOUT_MS, &newest, NULL))) {
-        voter->audit_revision = newest.head.revision;
-        lapse_audit_head_free(&newest);
-    }
-}
-
-static void query_node(const struct cli *cli, const char *endpoint, const struct lapse_cluster_status *cluster,
-                       struct voters *voters)
-{
-    const struct lapse_client_options options = cli_node_options(cli, endpoint);
-    struct lapse_client *client = NULL;
-    struct lapse_cluster_status status;
-    if (lapse_is_ok(lapse_client_new(&options, &client, NULL)) && serves_quorum_read(client) &&
-        lapse_is_ok(lapse_cluster_status(client, NULL, NODE_TIMEOUT_MS, &status, NULL))) {
-        const bool is_same_cluster = strcmp(status.cluster, cluster->cluster) == 0 && status.epoch == cluster->epoch;
-        for (struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)
-            if (is_same_cluster && voter->needs_query && voter->id == status.node_id)
-                read_own_figures(client, &status, voter);
-        lapse_cluster_status_free(&status);
-    }
-    lapse_client_free(client);
-}
-
-/* Queries each node for its own figures. A node of 0.6.0 neither reports its audit records to other nodes nor reads
- * their reports. A node of 0.5.0 does not report its log index reliably either. */
-static void query_each_node(struct cli *cli, const struct lapse_cluster_status *cluster, struct voters *voters)
-{
-    struct membership membership;
-    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
-    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest))
-        query_node(cli, one, cluster, voters);
-    free(endpoints);
-    cli_load_membership(cli, &membership);
-    for (const struct membership_node *node = membership.nodes; node < membership.nodes + membership.n_nodes; node++)
-        if (node->endpoint[0] != '\0' && node->seed[0] == '\0' && !cli_is_seed(cli, node->endpoint))
-            query_node(cli, node->endpoint, cluster, voters);
-}
-
 /* Lists the connected voters. Returns an error unless they are as many as wanted, and all of them can replicate. */
-static lapse_result list_voters(struct cli *cli, const struct lapse_cluster_status *status, int64_t wanted,
-                                struct voters *voters, struct lapse_error *error)
+static lapse_result list_voters(const struct lapse_cluster_status *status, int64_t wanted, struct voters *voters,
+                                struct lapse_error *error)
 {
     const struct lapse_node_status *responder = cluster_view_find_member(status, status->node_id);
-    bool needs_queries = false;
     voters->n = 0;
     for (const struct lapse_node_status *node = status->nodes; node < status->nodes + status->n_nodes; node++) {
         if (strcmp(node->role, "voter") != 0 || strcmp(node->link, "unreachable") == 0 || voters->n == LIMIT_PEERS)
             continue;
         if (strcmp(node->condition, "unresponsive") == 0 || strcmp(node->condition, "disk_stalled") == 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", node->problem);
-        /* From feature level 3, nodes report their log index and their audit records to each other. */
-        const bool needs_query = responder == NULL || responder->level < LEVEL_THIRD || node->level < LEVEL_THIRD;
         const bool reports_links = responder != NULL && responder->level >= LEVEL_FOURTH && node->level >= LEVEL_FOURTH;
-        voters->list[voters->n++] = (struct voter){
-            node->id, node->log_index, node->audit_revision, node->audit_missing_records, needs_query, reports_links};
-        needs_queries |= needs_query;
+        voters->list[voters->n++] =
+            (struct voter){node->id, node->log_index, node->audit_revision, node->audit_missing_records, reports_links};
     }
     if (voters->n != wanted)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the number of connected voters is %u, not %" PRId64, voters->n,
                           wanted);
     if (status->leader_id == 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "the voters are connected, but the responding node has no leader");
-    if (needs_queries)
-        query_each_node(cli, status, voters);
     for (const struct voter *voter = voters->list; voter < voters->list + voters->n; voter++)
         if (voter->log_index == 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "node %" PRIu64 " has not reported that it has caught up",
@@ -198,8 +129,7 @@ static lapse_result check_audit(uint64_t *revision, uint64_t current, const stru
                               voter->id, voter->audit_missing_records);
         if (voter->audit_revision == 0)
             return lapse_fail(error, LAPSE_UNAVAILABLE,
-                              "node %" PRIu64 " has not reported its audit records. Check its log. While a node runs "
-                              "0.6.0, your endpoints must also include every node" AUDIT_ADVICE,
+                              "node %" PRIu64 " has not reported its audit records. Check its log" AUDIT_ADVICE,
                               voter->id);
         if (voter->audit_revision < *revision)
             return lapse_fail(error, LAPSE_UNAVAILABLE,
@@ -227,7 +157,7 @@ lapse_result voters_wait(struct cli *cli, struct cluster_view *view, int64_t wan
             return result;
         *last_failure = (struct lapse_error){0};
         const bool is_met = lapse_is_ok(check_findings(&status, last_failure)) &&
-                            lapse_is_ok(list_voters(cli, &status, wanted, &voters, last_failure)) &&
+                            lapse_is_ok(list_voters(&status, wanted, &voters, last_failure)) &&
                             lapse_is_ok(check_old_links(view, &status, &voters, &unverified, last_failure)) &&
                             lapse_is_ok(check_round(&round, status.commit_index, &voters, last_failure)) &&
                             lapse_is_ok(check_audit(&audit_revision, status.revision, &voters, last_failure));
@@ -235,7 +165,7 @@ lapse_result voters_wait(struct cli *cli, struct cluster_view *view, int64_t wan
         if (is_met && is_conclusive && unverified != 0)
             fprintf(stderr,
                     "lapse: warning: cannot verify that node %" PRIu64 " reaches the other voters. While a node runs "
-                    "0.7.0 or older, include every node in your endpoints\n",
+                    "0.7.0, include every node in your endpoints\n",
                     unverified);
         if (is_met ? is_conclusive : clock_boot_ms() >= until_ms)
             return result;

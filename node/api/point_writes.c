@@ -4,8 +4,8 @@
  *                            |                                  '-> log (refused sessions), point_registered
  *                            '--too many: the stream is closed
  *
- * There are two paths, each with its own queue in the stream and its own slots in the edge. From feature level 3,
- * session reports and usage records take the batched path, on which they may be delayed (node/edge/report_batch.h). All
+ * There are two paths, each with its own queue in the stream and its own slots in the edge.
+ * Session reports and usage records take the batched path, on which they may be delayed (node/edge/report_batch.h). All
  * other writes take the direct path, so they never wait behind a delayed report. A report that is rejected in a batch
  * is retried on the direct path, which returns the reason and counts the refusal.
  *
@@ -28,7 +28,6 @@
 #include "node/api/limits.h"
 #include "node/api/point_stream.h"
 #include "proto/api/encode.h"
-#include "proto/command/levels.h"
 
 static void append_write(struct point_write_list *list, struct point_write *write)
 {
@@ -169,8 +168,7 @@ static bool has_same_session(const struct point_write_list *list, const struct p
 static enum point_path choose_path(const struct point_stream *stream, const struct point_write *write)
 {
     const struct point_queue *batched = &stream->queues[POINT_PATH_BATCHED];
-    if ((write->kind != POINT_WRITE_SESSION && write->kind != POINT_WRITE_USE_BATCH) ||
-        core_feature_level(stream->subscription.edge->core) < LEVEL_THIRD)
+    if (write->kind != POINT_WRITE_SESSION && write->kind != POINT_WRITE_USE_BATCH)
         return POINT_PATH_DIRECT;
     /* The direct path must not overtake an earlier report of the same session. */
     return !stream->is_closing || has_same_session(&batched->waiting, write) ||

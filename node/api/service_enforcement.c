@@ -25,7 +25,6 @@
 #include "node/api/point_stream.h"
 #include "node/api/services.h"
 #include "proto/api/encode.h"
-#include "proto/command/levels.h"
 
 /* Number of progress marks (messages with the current revision) per lease duration, which equals the point's ping rate.
  * No separate marks are sent if the pongs carry them. */
@@ -214,8 +213,7 @@ static void send_pong(struct point_stream *stream)
     pong.reconnect_window_ms = (uint32_t)(metric_get(METRIC_POINT_STREAMS) * 1000 / RECONNECTS_PER_SECOND);
     if (2 * metric_get(METRIC_POINT_STREAMS) <= subscription->edge->config->standby_connections)
         pong.standby_window_ms = STANDBY_WINDOW_MS_MIN + STANDBY_WINDOW_FACTOR * pong.reconnect_window_ms;
-    pong.offers_second_stream = pong.standby_window_ms != 0 && subscription->edge->config->has_second_streams &&
-                                core_feature_level(subscription->edge->core) >= LEVEL_THIRD;
+    pong.offers_second_stream = pong.standby_window_ms != 0 && subscription->edge->config->has_second_streams;
     if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
         subscription->sent_ms = clock_boot_ms();
         subscription_scheduler_advance_idle(subscription);
@@ -295,8 +293,8 @@ void point_registered(struct point_stream *stream, uint64_t revision)
     const struct core_call *call = stream->subscription.core_request;
     const struct validity certificate = {call->certificate_issued_ms / 1000, call->certificate_expires_ms / 1000};
     struct edge *edge = stream->subscription.edge;
-    /* A cache from before the registration means that the instance was registered twice, for example by a node of
-     * 0.6.0. The cache has missed the revocations in between, so it must not get a lease (P1). */
+    /* A cache from before the registration means that the instance was registered twice. The cache has missed
+     * the revocations in between, so it must not get a lease (P1). */
     if (stream->subscription.revision != 0 && stream->subscription.revision < revision) {
         end_instance(stream, LEASE_END_UNKNOWN);
         return;
@@ -350,9 +348,8 @@ static void complete_registration(const struct point_stream *stream, struct poin
     struct buf parsed = registration->command;
     CHECK(lapse_is_ok(command_decode(buf_slice(&parsed), &command)));
     command.register_point.synchronizing = stream->sync.state == POINT_SYNC_LOADING;
-    const uint32_t level = subscription_state(&stream->subscription)->registration.feature_level;
-    command.register_point.confined = stream->is_confined && level >= LEVEL_SECOND;
-    command.register_point.supervised_units = level >= LEVEL_THIRD ? stream->supervised_units : 0;
+    command.register_point.confined = stream->is_confined;
+    command.register_point.supervised_units = stream->supervised_units;
     buf_init(&registration->command, parsed.max);
     CHECK(lapse_is_ok(command_encode(&command, &registration->command)));
     buf_free(&parsed);

@@ -400,7 +400,6 @@ static void flush_iteration(struct core *core)
         replica_flush(core->replica);
         core->leases_gave = core_lease_flush(core);
     }
-    atomic_store_explicit(&core->feature_level, store_level(replica_store(core->replica)), memory_order_relaxed);
     core_membership_publish(core);
     core->events_waiting |= core_failover_publish(core);
     core_barriers_flush(core);
@@ -661,11 +660,6 @@ struct ring *core_ring(struct core *core)
 int64_t core_peer_absent_since_ms(const struct core *core)
 {
     return atomic_load_explicit(&core->peer_absent_since_ms, memory_order_relaxed);
-}
-
-uint32_t core_feature_level(const struct core *core)
-{
-    return atomic_load_explicit(&core->feature_level, memory_order_relaxed);
 }
 
 struct mailbox *core_mailbox(struct core *core)

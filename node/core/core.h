@@ -64,8 +64,6 @@ void core_membership_copy(struct core *core, struct core_membership *copy);
 bool core_is_node_silent(const struct core *core, uint64_t id);
 /* Returns a number that changes whenever a result of core_is_node_silent does. Any thread. */
 uint64_t core_silence_version(const struct core *core);
-/* Returns the feature level that this node has applied, or 0 before its first iteration. Any thread. */
-uint32_t core_feature_level(const struct core *core);
 struct mailbox *core_mailbox(struct core *core);
 /* Returns the audit, which is valid until core_close. Any thread. */
 struct audit *core_audit(struct core *core);

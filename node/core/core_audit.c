@@ -10,7 +10,6 @@
 #include "node/audit/audit.h"
 #include "node/core/audit_coverage.h"
 #include "node/shared/metrics.h"
-#include "proto/command/levels.h"
 
 struct core_audit {
     /* The latest confirmed audit backup has the records up to `backed_up`. It counts until `backup_expiry_us`. */
@@ -299,7 +298,7 @@ void core_audit_diagnose(const struct core *core, struct diagnosis *diagnosis)
         struct diagnosis_member *member = &diagnosis->members[i];
         member->audit_missing_records = audit_coverage_count_missing(&member->health.audit, &audit->loss);
         member->is_audit_unknown = member->health.audit.oldest == 0 && !member->is_new && !has_just_started &&
-                                   core_program_of(core, member->id).level >= LEVEL_THIRD;
+                                   core_program_of(core, member->id).level != 0;
     }
 }
 

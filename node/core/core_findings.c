@@ -183,7 +183,7 @@ static void check_backups(struct collector *collector)
 {
     const struct diagnosis *diagnosis = collector->diagnosis;
     const int64_t last_ms = collector->core->health.own.last_backup_s * 1000;
-    /* A node of 0.6.0 may have recorded a newer backup. The finding about versions covers that uncertainty. */
+    /* A node that has not reported its health yet may have recorded a newer backup. */
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         if (diagnosis->members[i].is_connected && diagnosis->members[i].health.ca_expires_s == 0)
             return;

@@ -197,8 +197,7 @@ static void fill_lag(const struct core_health *health, int64_t age_ms, struct di
     member->is_behind = member->is_voter && member->lag_entries > 0 && index < health->committed[HEALTH_BEHIND_ROUNDS];
 }
 
-static void fill_peer(const struct core *core, uint64_t term, const struct health_peer *peer,
-                      struct diagnosis_member *member)
+static void fill_peer(const struct core *core, const struct health_peer *peer, struct diagnosis_member *member)
 {
     const struct replica_peer_status status = replica_get_peer_status(core->replica, member->id);
     struct peer_last_hello hello;
@@ -210,9 +209,6 @@ static void fill_peer(const struct core *core, uint64_t term, const struct healt
     member->overdue_ms = compute_overdue_ms(peer, &status);
     member->round_trip_us = status.round_trip_us;
     member->health = hello.health;
-    /* Release 0.5.0 reports only its durable position, whose entries match the leader's if it is in the same term. */
-    if (!hello.health.is_known && hello.position.term == term)
-        member->health.log_index = hello.position.index;
     fill_lag(&core->health, (int64_t)(uv_now(core->loop) - hello.received_ms), member);
 }
 
@@ -234,7 +230,7 @@ void core_health_diagnose(const struct core *core, struct diagnosis *diagnosis)
         member->id = members[i].id;
         member->is_voter = members[i].role == REPLICA_VOTER;
         if (member->id != status.id) {
-            fill_peer(core, status.term, &core->health.peers[i], member);
+            fill_peer(core, &core->health.peers[i], member);
             continue;
         }
         member->is_connected = true;

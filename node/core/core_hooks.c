@@ -12,7 +12,6 @@
 #include "node/webhooks/hook_body.h"
 #include "node/webhooks/hook_chat.h"
 #include "node/webhooks/hook_deliver.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "proto/lapse/v1/audit.pb.h"
 
@@ -139,7 +138,7 @@ static struct slice find_replaceable_cursor(const struct core *core)
 {
     const struct store *store = replica_store(core->replica);
     const struct object *cursor, *oldest = NULL;
-    if (store_level(store) < LEVEL_THIRD || store_object_at(store, OBJECT_HOOK, LIMIT_HOOKS - 1) == NULL)
+    if (store_object_at(store, OBJECT_HOOK, LIMIT_HOOKS - 1) == NULL)
         return (struct slice){0};
     for (uint32_t i = 0; (cursor = store_object_at(store, OBJECT_HOOK, i)) != NULL; i++)
         if (!is_configured(&core->hooks->config, cursor->name) &&

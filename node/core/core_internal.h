@@ -165,7 +165,6 @@ struct core {
 
     _Atomic(int64_t) time_offset_ms; /* Offset from the boot clock to core_time_ms, or CLOCK_NONE if unknown. */
     _Atomic(int64_t) peer_absent_since_ms;
-    _Atomic(uint32_t) feature_level; /* A copy of store_level for the edges. */
 };
 
 /* housekeeping.c: starts the periodic work, such as gauges, readiness, the watchdog and the promotion of new nodes. */

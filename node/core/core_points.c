@@ -8,7 +8,6 @@
 #include "node/leases/lease.h"
 #include "node/leases/lease_node.h"
 #include "node/limits.h"
-#include "proto/command/levels.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "proto/model.h"
 #include "store/exposures.h"
@@ -39,8 +38,7 @@ static void add_status(const struct point_states_input *input, const struct poin
         return;
     if (input->cluster_time_ms != 0)
         point->last_contact_ms = input->cluster_time_ms - (input->now_ms - contact->time_ms);
-    point->can_serve =
-        status->state == POINT_CONNECTED && !point->fenced && point->level >= LEVEL_THIRD && point->problem.len == 0;
+    point->can_serve = status->state == POINT_CONNECTED && !point->fenced && point->problem.len == 0;
 }
 
 /* Adds a page. Sets `token` to the token of the next page, or to "" if there is none. */

@@ -5,7 +5,6 @@
 #include "node/core/core_internal.h"
 #include "node/leases/lease_node.h"
 #include "proto/api/convert.h"
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/lapse/v1/enforcement.pb.h"
 
@@ -59,7 +58,7 @@ void core_subscriptions_open_guard(struct core_call *call)
     struct point point;
     registration->cluster = call->core->cluster;
     registration->registered = store_point_get(store, registration->instance, &point);
-    registration->synchronizing = registration->registered ? point.synchronizing : store_level(store) >= LEVEL_SECOND;
+    registration->synchronizing = !registration->registered || point.synchronizing;
     registration->feature_level = store_level(store);
     registration->activation_revision = registration->registered ? point.activation_revision : 0;
     /* Detect an instance that a newer one has replaced. Otherwise a machine that resumes from suspension would register
@@ -81,11 +80,6 @@ void core_subscriptions_open_second_stream(struct core_call *call)
     struct core_subscription *state = &call->state.subscription;
     struct core_registration *registration = &state->registration;
     struct point point;
-    if (store_level(store) < LEVEL_THIRD) {
-        core_call_refuse(call, LAPSE_FAILED_PRECONDITION,
-                         "a second stream requires feature level 3: an operator can run `lapse cluster upgrade`");
-        return;
-    }
     if (!store_point_get(store, registration->instance, &point) || point.fenced || point.synchronizing ||
         !slice_equal(point.principal, slice_str(call->principal)) ||
         !store_may_guard(store, point.principal, point.scope)) {

@@ -67,8 +67,7 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
     lapse_result result = lapse_ok();
     uint32_t n = 0;
     for (uint32_t i = 0; lapse_is_ok(result) && store_point_at(core_call_store(call), i, &point); i++) {
-        uint32_t known = point.level > 0 ? point.level : LEVEL_FIRST;
-        if (known >= call->state.upgrade.level || point.fenced || is_point_skipped(call, point.id))
+        if (point.level >= call->state.upgrade.level || point.fenced || is_point_skipped(call, point.id))
             continue;
         if (n++ < LIMIT_PAGE)
             result = PROTO_ENCODE_ITEM(&call->response, point, API_FIELD_UPGRADE_RESPONSE_POINTS, &point);

@@ -75,7 +75,7 @@ enum finding_kind {
 
 struct finding_spec {
     const char *name, *category, *remedy; /* As in lapse.v1.Finding. */
-    bool is_in_warnings;                  /* Clients of release 0.6.0 expect it in StatusResponse.warnings. */
+    bool is_in_warnings;                  /* StatusResponse.warnings repeats it. */
 };
 extern const struct finding_spec finding_specs[FINDING_KINDS];
 

@@ -15,7 +15,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 
 /* Maximum size of the receipts in one command. The rest of the command is small. */
 #define RECEIPTS_BYTES_MAX (LIMIT_COMMAND_BYTES - 2048u)
@@ -251,13 +250,12 @@ static void add_receipt(struct lease_leader *leader, struct lease_barrier *barri
     if (leader->time_read_us != now_us) /* The receipts of one report get the same time, so that they can be merged. */
         leader->time_ms = leader->io.time_ms(leader->arg);
     leader->time_read_us = now_us;
-    const bool has_window = level == RECEIPT_FAILED && store_level(leader->store) >= LEVEL_SECOND;
     leader->receipts[leader->n_receipts++] =
         (struct lease_receipt){.barrier = barrier->id,
                                .instance = point->instance,
                                .level = level,
                                .time_ms = leader->time_ms,
-                               .confirmed_revision = has_window ? point->enforced : 0,
+                               .confirmed_revision = level == RECEIPT_FAILED ? point->enforced : 0,
                                .ready_us = now_us};
     leader->decided_levels[level]++;
     barrier->decided++;

@@ -16,7 +16,7 @@ struct revision_range {
 /* The node stores every record from `oldest` to `newest` that is not in a gap. The records before `oldest` were deleted
  * by retention, or precede the backup from which the cluster was restored. */
 struct audit_inventory {
-    /* 0 if the inventory is unknown: the node has not opened and verified its database, or runs release 0.6.0. */
+    /* 0 if the inventory is unknown: the node has not opened and verified its database. */
     uint64_t oldest;
     uint64_t newest;
     uint32_t n_gaps;

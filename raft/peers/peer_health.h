@@ -25,7 +25,7 @@ enum peer_fault {
 };
 
 struct peer_health {
-    bool is_known;            /* False in a Hello of release 0.5.0, which has none of the other members. */
+    bool is_known;            /* The other members are set. */
     uint64_t log_index;       /* The index up to which the node has both synced and applied the log. */
     uint32_t sync_us;         /* Median duration of its latest syncs, or 0 if there was none recently. */
     uint32_t disk_stalled_ms; /* Time for which its pending log writes have made no progress. */
@@ -34,7 +34,7 @@ struct peer_health {
     /* Bit i is set if the responses of the member at position i of its configuration were repeatedly overdue. */
     uint32_t slow_members;
     struct audit_inventory audit;
-    /* The remaining members are 0 in a Hello of release 0.6.0. Times are Unix times. */
+    /* The times in the remaining members are Unix times. */
     uint32_t faults;                             /* Bit set of enum peer_fault. */
     uint32_t clock_offset_s;                     /* The absolute difference between its wall clock and cluster time. */
     int64_t certificate_expires_s, ca_expires_s; /* The earliest expiry of its own and of its CA certificates. */

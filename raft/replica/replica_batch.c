@@ -241,8 +241,7 @@ void replica_batch_submit(struct replica *replica, struct log_entry *entries, ui
 static int64_t advance_due_us(const struct replica *replica)
 {
     const struct throttle *throttle = &replica->throttle;
-    if (!replica_is_ready(replica) || replica->batch.advancing ||
-        (throttle->is_paused && (throttle->urgent_left == 0 || store_level(replica->store) < LEVEL_THIRD)))
+    if (!replica_is_ready(replica) || replica->batch.advancing || (throttle->is_paused && throttle->urgent_left == 0))
         return INT64_MAX;
     int64_t due_us = cluster_clock_when(&replica->clock, throttle->is_paused ? store_next_urgent_ms(replica->store)
                                                                              : store_next_due_ms(replica->store));

@@ -19,7 +19,6 @@
 
 #include "base/check.h"
 #include "base/drift.h"
-#include "proto/command/levels.h"
 
 #define PROBE_RETRY_US (50ll * 1000)
 #define READ_RETRY_US (100ll * 1000)
@@ -299,7 +298,7 @@ void replica_reads_flush(struct replica *replica)
         /* The response also covers the reads of earlier requests. */
         const struct replica_read *read;
         TAILQ_FOREACH (read, &reads->lists[READ_REQUESTED], link)
-            request.read.flushes_reports |= read->whole_log && store_level(replica->store) >= LEVEL_THIRD;
+            request.read.flushes_reports |= read->whole_log;
         reads->requested_us = replica->now.boot_us;
         replica_send(replica, replica->leader, &request);
     }

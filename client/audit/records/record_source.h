@@ -32,7 +32,7 @@ lapse_result record_source_read(struct lapse_client *client, uint32_t timeout_ms
 lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns the oldest revision that `newest` reports, without waiting for records that the node still lacks. If `newest`
- * is NULL or comes from 0.6.0, which reports none, returns the revision that record_source_first() finds. */
+ * is NULL or reports none, returns the revision that record_source_first() finds. */
 lapse_result record_source_oldest(struct lapse_client *client, uint32_t timeout_ms,
                                   const struct lapse_audit_head *newest, uint64_t *revision,
                                   struct lapse_error *error) LAPSE_MUST_USE;

@@ -169,16 +169,9 @@ static int cmd_cluster_status(struct cli *cli)
     lapse_result result = wanted == 0 ? lapse_ok() : voters_wait(cli, view, wanted, &last_failure, &error);
     if (lapse_is_ok(result))
         result = cluster_view_read(view, &status, &error);
-    const bool has_findings = lapse_is_ok(result) && cluster_view_get_response(view, status.node_id)->n_findings > 0;
     cluster_view_free(view);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    /* The warnings repeat some of the findings, except at a node of 0.6.0, which has no findings. */
-    for (size_t i = 0; i < status.n_warnings && !has_findings; i++) {
-        fputs("WARNING: ", stderr);
-        output_text(stderr, status.warnings[i]);
-        fputc('\n', stderr);
-    }
     if (cli_output(cli) == CLI_JSON)
         output_json_message(cli->out, &schema_cluster_status, &status);
     else

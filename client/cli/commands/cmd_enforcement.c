@@ -306,9 +306,7 @@ static const char *describe_state(const struct lapse_point *point)
 {
     if (point->absent_since_ms != 0 || point->fenced)
         return point->fenced ? "fenced" : "absent";
-    if (point->state[0] != '\0')
-        return point->state;
-    return point->synchronizing ? "synchronizing" : "registered"; /* The node runs 0.6.0. */
+    return point->state;
 }
 
 static void add_serves_cell(struct output_table *table, const struct lapse_point *point, const char *state)
@@ -489,8 +487,8 @@ const struct cli_command command_points = {
                "access), while-running (as long as the point is running), always (no session can outlive the point), "
                "or cancel-only (it can only request cancellation).\n\n"
                "STATE is connected, synchronizing (the point is loading its grants), silent (no node has had contact "
-               "with it for its lease and one more second), unknown (the responding node has no quorum, or another "
-               "node runs 0.6.0), fenced (it was replaced or locked), or absent (it is no longer registered, but has "
+               "with it for its lease and one more second), unknown (the responding node has no quorum), "
+               "fenced (it was replaced or locked), or absent (it is no longer registered, but has "
                "an exposure). NODE is the node that last had contact with the point. SERVES shows whether the point "
                "reports that it can serve its users, and otherwise why it cannot. Requires the operator or auditor "
                "role.",

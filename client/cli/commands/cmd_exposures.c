@@ -215,7 +215,7 @@ static lapse_result check_confined_instance(void *arg, const void *item, int64_t
 }
 
 /* Fails unless all of the exposures are confined to the container of one instance. The cluster checks each exposure
- * too, but a node of release 0.5.0 would ignore `container_gone`. Returns an exit code, and has printed the error. */
+ * too, but only after the earlier ones are attested. Returns an exit code, and has printed the error. */
 static int require_confined_instance(struct cli *cli, const struct exposure_ids *list, const char *point)
 {
     const struct lapse_list_exposures_args args = {.selector.point = point, .page_token = cli->page_token};

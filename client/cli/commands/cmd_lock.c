@@ -92,14 +92,12 @@ static int cmd_lock(struct cli *cli)
     if (kind == LAPSE_LOCK_POINT && cli_wait(cli) == LAPSE_WAIT_RECEIVED)
         return cli_usage_error(cli, "a locked enforcement point sends no confirmation; omit --until received");
     char target[CLI_TARGET_SIZE];
-    struct lapse_lock_args args = {
-        .request_id = cli_text(cli, "request-id"),
-        .lock = {.kind = kind,
-                 .target = target,
-                 .reason = cli_text(cli, "reason"),
-                 .until_ms = -cli_number(cli, "duration")},
-        /* Nodes of version 0.5.0 reject any wait for a lock on a point, so the command polls the barrier instead. */
-        .wait = kind == LAPSE_LOCK_POINT ? LAPSE_WAIT_COMMITTED : cli_wait(cli)};
+    struct lapse_lock_args args = {.request_id = cli_text(cli, "request-id"),
+                                   .lock = {.kind = kind,
+                                            .target = target,
+                                            .reason = cli_text(cli, "reason"),
+                                            .until_ms = -cli_number(cli, "duration")},
+                                   .wait = cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
     struct cli_outcome outcome;

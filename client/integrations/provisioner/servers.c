@@ -96,7 +96,7 @@ void servers_choose_labels(const struct provisioner_database *config, const char
     servers_close(&servers);
 }
 
-/* Adds the location with the server's label. Also adds it without the label, because release 0.5.0 registers that. */
+/* Adds the location with the server's label. Also adds it without the label, because older exposures may lack it. */
 static void add_location(const struct servers *servers, uint32_t i, const char *kind, const char *name,
                          struct server_locations *locations)
 {

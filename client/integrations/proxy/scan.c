@@ -138,7 +138,7 @@ static bool drop_claimed(const struct proxy_scan *scan, struct scanned_server *s
     bool is_known = claims_subtract(pg_server, scan->roles, counters, server->pids, unclaimed, size, error);
     if (is_known && unclaimed[0] == '\0')
         is_known = lapse_is_ok(lapse_fail(error, LAPSE_UNAVAILABLE,
-                                          "a connected proxy is frozen, has no lease or is of release 0.5.0, and may "
+                                          "a connected proxy is frozen or has no lease, and may "
                                           "own these backends: %.200s",
                                           server->pids));
     if (is_known)

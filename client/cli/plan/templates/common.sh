@@ -44,11 +44,9 @@ install_archive() {
 # install_package NAME: installs a package or the archive from packages/ if that exists, and otherwise a package from this machine's apt
 # sources. It never upgrades that package, and never removes another one.
 install_package() {
-  local from=("$1") archives=(packages/lapse-*.tar.gz) installed=(lapse-client "$1")
+  local from=("$1") archives=(packages/lapse-*.tar.gz)
   [ ! -x /opt/lapse/bin/lapse ] || return 0
-  # In 0.6.0, the package lapse has the programs, and lapse-agent has the proxy's service.
-  [[ $(dpkg-query -W -f '${db:Status-Abbrev}${Version}' lapse 2>/dev/null) != "ii 0.6."* ]] || installed=(lapse "${1/proxy/agent}")
-  [ "$(dpkg-query -W -f '${db:Status-Abbrev}' "${installed[@]}" openssl ca-certificates 2>/dev/null)" != "ii ii ii ii " ] || return 0
+  [ "$(dpkg-query -W -f '${db:Status-Abbrev}' lapse-client "$1" openssl ca-certificates 2>/dev/null)" != "ii ii ii ii " ] || return 0
   if [ -e "${archives[0]}" ]; then
     install_archive "${archives[0]}"
     return

@@ -192,9 +192,8 @@ newest() { find "$packages/" -name "$1" | awk -F/ '{ print $NF "\t" $0 }' | sort
 
 # list_package_files NAME: prints the files in $packages that a machine needs to install this package.
 list_package_files() {
-  local each names=(lapse-client "$1")
-  [ -n "$(newest 'lapse-client_*.deb')" ] || names=(lapse "${1/proxy/agent}") # These are the names in 0.6.0.
-  for each in "${names[@]}"; do newest "${each}_*.deb"; done
+  local each
+  for each in lapse-client "$1"; do newest "${each}_*.deb"; done
   [ "$1" != lapse-server ] || newest 'libraft[0-9]*.deb'
 }
 

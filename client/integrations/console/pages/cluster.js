@@ -134,15 +134,8 @@ const toSentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
 const asWarning = text => ({ severity: 'warning', text });
 const isResponding = node => node.link !== 'unreachable' && node.condition !== 'unresponsive';
 
-/** Returns the findings as [{severity, text, remedy}]. A node below feature level 3 reports none, which proves nothing. */
-function findingsOf({ findings = [], nodes, node_id: responder, version, warnings = [] }) {
-  const hasFindings = findings.length > 0 || nodes.some(node => node.id === responder && node.level >= 3);
-  if (hasFindings) return findings.map(finding => ({ ...finding, text: toSentence(finding.summary) }));
-  return [
-    `Node ${responder} runs ${plain(version)} and reports no findings, so the cluster's health is unknown. Upgrade the nodes.`,
-    ...warnings.map(toSentence),
-  ].map(asWarning);
-}
+/** Returns the findings as [{severity, text, remedy}]. */
+const findingsOf = ({ findings = [] }) => findings.map(finding => ({ ...finding, text: toSentence(finding.summary) }));
 
 /** Returns a warning for each running node that this console cannot query. */
 function unreadNodeAlarms({ nodes }, each) {
@@ -204,7 +197,7 @@ const Dot = ({ isHealthy }) => html`<span class="dot ${isHealthy ? '' : 'open'}"
 
 const latencyOf = us => `${(us / 1000).toFixed(us < 10_000 ? 2 : 0)} ms`;
 
-/** Returns a node's measurements as facts. A node of 0.5.0 reports none. */
+/** Returns a node's measurements as facts, if it has reported any. */
 function measurementsOf(node) {
   if (!node.log_index && !node.lag_entries) return [];
   return [

@@ -14,7 +14,6 @@
 #include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"
-#include "proto/command/levels.h"
 #include "tests/support/stream_pair.h"
 #include "tests/unit/watch_event.h"
 #include "tests/unit/unit.h"
@@ -91,12 +90,6 @@ int64_t core_time_ms(const struct core *core)
 {
     (void)core;
     return 1000000 + f.now_ms;
-}
-
-uint32_t core_feature_level(const struct core *core)
-{
-    (void)core;
-    return f.feature_level;
 }
 
 void core_refusals_report(struct core *core, const struct refusal *refusal)

@@ -60,7 +60,6 @@ struct fixture {
     struct buf snapshot; /* The snapshot data that a scan of the store returns. */
     struct buf locks[2]; /* Results of a lock scan, one per slice. */
     uint32_t n_locks, n_lock_scans;
-    uint32_t feature_level; /* The cluster's level. Reports are batched from LEVEL_THIRD. */
     uint32_t n_batches,
         n_flushes; /* Numbers of CORE_REPORTS and CORE_FLUSH_REPORTS. The test responds to the former. */
     bool is_busy;  /* Simulates a full core queue. */

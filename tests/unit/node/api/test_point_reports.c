@@ -8,7 +8,6 @@
 #include "node/api/point_stream.h"
 #include "node/limits.h"
 #include "proto/api/codec.h"
-#include "proto/command/levels.h"
 #include "tests/unit/node/exposure_report.h"
 #include "tests/unit/node/api/point_stream_fixture.h"
 #include "tests/unit/unit.h"
@@ -62,12 +61,46 @@ static const char *grant_text(void)
     return text;
 }
 
+/* Sends a write that takes the direct path. */
+static void send_numbered_use(unsigned number)
+{
+    char request_id[LIMIT_REQUEST_ID + 1];
+    (void)snprintf(request_id, sizeof request_id, "u-%u", number);
+    send_use(request_id, grant_text(), 1);
+}
+
+static uint32_t count_reports(const struct core_call *call)
+{
+    struct command batch, report;
+    uint32_t n = 0;
+    expect(call->op == CORE_REPORTS && lapse_is_ok(command_decode(buf_slice(&call->write.command), &batch)));
+    while (reports_next(&batch.record_reports.reports, &report))
+        n++;
+    return n;
+}
+
+static void respond_to_batch(uint64_t rejected)
+{
+    f.asked[0]->state.rejected_reports = rejected;
+    respond_to_call(f.asked[0], &f.write);
+    fixture_run();
+}
+
+/* Sends a session report and rejects it in its batch, so that the node retries it as a separate write. */
+static void send_session_alone(bool begins, unsigned id)
+{
+    send_session(begins, id);
+    (void)report_batch_submit(&f.edge);
+    expect_eq(f.n_asked, 1);
+    respond_to_batch(1);
+}
+
 Test(point_reports, a_session_is_written_in_the_name_of_its_instance)
 {
     static const uint8_t instance[16] = {1, 2, 3, 4};
     register_and_admit();
-    send_session(true, 5);
-    send_session(false, 5);
+    send_session_alone(true, 5);
+    send_session_alone(false, 5);
     expect_eq(f.n_written, 3);
     expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
     expect_str_eq(f.strings[1], "sshd pts/5");
@@ -80,9 +113,10 @@ Test(point_reports, a_session_is_written_in_the_name_of_its_instance)
 Test(point_reports, the_end_of_a_session_never_overtakes_its_beginning)
 {
     register_and_admit();
-    f.holds_writes = true;
     send_session(true, 1);
+    (void)report_batch_submit(&f.edge);
     send_session(true, 2);
+    (void)report_batch_submit(&f.edge);
     send_session(false, 1);
     expect_eq(f.n_asked, 2, "two beginnings at once, but the end waits");
     respond_to_call(f.asked[1], &f.write);
@@ -91,6 +125,7 @@ Test(point_reports, the_end_of_a_session_never_overtakes_its_beginning)
     respond_to_call(f.asked[0], &f.write);
     fixture_run();
     expect_eq(f.n_asked, 1);
+    respond_to_batch(1);
     expect_eq(f.written[f.n_written - 1].type, COMMAND_REPORT_SESSION_END);
 }
 
@@ -99,7 +134,7 @@ Test(point_reports, an_unrecorded_session_is_counted_and_the_stream_continues)
     int64_t refused = metric_get(METRIC_POINT_REPORTS_REFUSED);
     register_and_admit();
     (void)lapse_fail(&f.write, LAPSE_FAILED_PRECONDITION, "the grant has ended");
-    send_session(true, 1);
+    send_session_alone(true, 1);
     expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 1);
     expect_not(f.ended);
     /* A report that the store would reject does not close the stream. */
@@ -125,15 +160,15 @@ Test(point_reports, G8_bounded_reports_are_queued_and_few_reach_the_core_at_once
     register_and_admit();
     f.holds_writes = true;
     for (unsigned i = 1; i <= LIMIT_POINT_WRITES + LIMIT_POINT_WRITES_WAITING; i++)
-        send_session(true, i);
+        send_numbered_use(i);
     expect_eq(f.n_asked, LIMIT_POINT_WRITES);
     expect_not(f.ended);
     respond_to_call(f.asked[0], &f.write);
     fixture_run();
     expect_eq(f.n_asked, LIMIT_POINT_WRITES, "the next one's turn");
-    send_session(true, 10001);
+    send_numbered_use(10001);
     expect_not(f.ended);
-    send_session(true, 10002);
+    send_numbered_use(10002);
     expect(f.ended);
     expect_eq(f.code, LAPSE_RESOURCE_EXHAUSTED);
 }
@@ -147,7 +182,7 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_fairly)
     /* Simulate other streams that occupy all but two of the node's slots for pending reports. */
     f.edge.windows[POINT_PATH_DIRECT].n_submitted = LIMIT_EDGE_POINT_WRITES - 2;
     for (unsigned i = 1; i <= 5; i++)
-        send_session(true, i);
+        send_numbered_use(i);
     expect_eq(f.n_asked, 2);
     subscribe(&other); /* A second stream on the same node. */
     expect_eq(f.n_asked, 2, "all slots are taken");
@@ -155,7 +190,7 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_fairly)
     respond_to_call(f.asked[0], &f.write);
     fixture_run();
     expect_eq(f.n_asked, 2);
-    expect_eq(f.written[f.n_written - 2].type, COMMAND_REPORT_SESSION_START, "the earliest report goes first");
+    expect_eq(f.written[f.n_written - 2].type, COMMAND_USE, "the earliest report goes first");
     expect_eq(f.written[f.n_written - 1].type, COMMAND_REGISTER_POINT, "and not all that he has before the next one");
     f.edge.windows[POINT_PATH_DIRECT].n_submitted = 2;
 }
@@ -167,7 +202,7 @@ Test(point_reports, a_returning_point_does_not_wait_for_reports_of_others)
     f.registered = true;
     register_and_admit();
     expect_eq(f.edge.windows[POINT_PATH_DIRECT].n_submitted, LIMIT_EDGE_POINT_WRITES);
-    send_session(true, 1);
+    send_numbered_use(1);
     expect_eq(f.n_written, 1, "its own reports wait as all do");
     f.edge.windows[POINT_PATH_DIRECT].n_submitted = 0;
 }
@@ -186,16 +221,15 @@ Test(point_reports, a_pong_reports_the_reconnect_window_of_the_node)
 Test(point_reports, G8_bounded_reports_are_requests_of_their_principal)
 {
     register_and_admit();
-    for (unsigned i = 0; i < 1000; i++) {
-        char request_id[LIMIT_REQUEST_ID + 1];
-        (void)snprintf(request_id, sizeof request_id, "u-%u", i);
-        send_use(request_id, grant_text(), 1);
-    }
+    for (unsigned i = 0; i < 1000; i++)
+        send_numbered_use(i);
     unsigned written = f.n_written;
     send_use("one-more", grant_text(), 1);
     expect_str_eq(last_seen(KIND(write_result))->text, "one-more");
     expect_eq(last_seen(KIND(write_result))->number, LAPSE_RESOURCE_EXHAUSTED);
     send_session(true, 1);
+    (void)report_batch_submit(&f.edge);
+    expect_eq(f.n_batches, 0);
     expect_eq(f.n_written, written, "nothing of it reaches the log");
     expect_not(f.ended);
     for (unsigned i = 0; i < LIMIT_POINT_URGENT_REPORTS; i++)
@@ -265,7 +299,7 @@ Test(point_reports, a_stream_that_closes_with_reports_in_flight_leaks_nothing)
     register_and_admit();
     f.holds_writes = true;
     for (unsigned i = 1; i <= 100; i++)
-        send_session(true, i);
+        send_numbered_use(i);
     grpc_request_cancel(f.request);
     fixture_run();
     expect(f.ended);
@@ -283,7 +317,7 @@ Test(point_reports, G8_user_triggered_refusals_do_not_use_the_report_budget_of_a
         send_message(&message);
     }
     expect_eq(f.n_refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, "a second's worth, and the rest is forgotten");
-    send_session(true, 5);
+    send_session_alone(true, 5);
     expect_eq(f.n_written, 2, "earlier reports exceeded the principal's requests per second");
     expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
 }
@@ -293,7 +327,7 @@ Test(point_reports, a_session_report_gets_its_result_only_after_the_commit)
     lapse_v1_SubscribeRequest message = {.which_kind = SAYS(session_ended),
                                          .kind.session_ended = {.session = {16, {1}}, .sequence = 7}};
     register_and_admit();
-    send_session(true, 1);
+    send_session_alone(true, 1);
     expect_eq(count_seen(KIND(write_result)), 0, "a report without a sequence number has no result");
     f.holds_writes = true;
     send_message(&message);
@@ -303,8 +337,7 @@ Test(point_reports, a_session_report_gets_its_result_only_after_the_commit)
     expect_str_eq(last_seen(KIND(write_result))->text, "session report 7");
     expect_eq(last_seen(KIND(write_result))->number, LAPSE_UNAVAILABLE);
     send_message(&message);
-    respond_to_call(f.asked[0], &f.write);
-    fixture_run();
+    respond_to_batch(0);
     expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
 }
 
@@ -313,7 +346,7 @@ Test(point_reports, an_exposure_report_overtakes_other_reports_and_gets_its_resu
     register_and_admit();
     f.holds_writes = true;
     for (unsigned i = 1; i <= 2 * LIMIT_POINT_WRITES; i++)
-        send_session(true, i);
+        send_numbered_use(i);
     send_exposures(2);
     expect_eq(f.written[f.n_written - 1].type, COMMAND_REPORT_EXPOSURES);
     expect_arr_eq(f.written[f.n_written - 1].report_exposures.instance.bytes,
@@ -351,10 +384,9 @@ Test(point_reports, a_stream_has_one_exposure_report_at_a_time)
 
 /* --- Batches ------------------------------------------------------------------------------------------------------ */
 
-/* Registers the point in a cluster that batches reports, and stops the automatic responses to writes. */
-static void register_at_third_level(void)
+/* Registers the point, and stops the automatic responses to writes. */
+static void register_and_hold_writes(void)
 {
-    f.feature_level = LEVEL_THIRD;
     register_and_admit();
     f.holds_writes = true;
 }
@@ -376,26 +408,9 @@ static void send_starts(unsigned first, unsigned n)
     }
 }
 
-static uint32_t count_reports(const struct core_call *call)
-{
-    struct command batch, report;
-    uint32_t n = 0;
-    expect(call->op == CORE_REPORTS && lapse_is_ok(command_decode(buf_slice(&call->write.command), &batch)));
-    while (reports_next(&batch.record_reports.reports, &report))
-        n++;
-    return n;
-}
-
-static void respond_to_batch(uint64_t rejected)
-{
-    f.asked[0]->state.rejected_reports = rejected;
-    respond_to_call(f.asked[0], &f.write);
-    fixture_run();
-}
-
 Test(point_reports, reports_are_gathered_until_a_timeout_and_get_their_results_after_the_commit)
 {
-    register_at_third_level();
+    register_and_hold_writes();
     send_starts(1, 3);
     expect_eq(f.n_asked, 0);
     expect_leq(uv_timer_get_due_in(&f.edge.reports.timer), LIMIT_REPORT_GATHER_MS);
@@ -411,7 +426,7 @@ Test(point_reports, reports_are_gathered_until_a_timeout_and_get_their_results_a
 
 Test(point_reports, gathered_reports_reach_the_core_with_an_acknowledgement_or_the_end_of_a_session)
 {
-    register_at_third_level();
+    register_and_hold_writes();
     send_starts(1, 2);
     CHECK(uv_timer_stop(&f.edge.reports.timer) == 0);
     send_message(&(lapse_v1_SubscribeRequest){.which_kind = SAYS(ack), .kind.ack = {newest(), newest()}});
@@ -424,7 +439,7 @@ Test(point_reports, gathered_reports_reach_the_core_with_an_acknowledgement_or_t
 
 Test(point_reports, gathered_reports_reach_the_core_after_a_revocation_at_other_points)
 {
-    register_at_third_level();
+    register_and_hold_writes();
     send_starts(1, 2);
     (void)append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "web/shop");
     expect(f.n_asked == 1 && count_reports(f.asked[0]) == 2);
@@ -432,7 +447,7 @@ Test(point_reports, gathered_reports_reach_the_core_after_a_revocation_at_other_
 
 Test(point_reports, a_report_that_is_rejected_in_a_batch_is_retried_alone_before_the_end_of_its_session)
 {
-    register_at_third_level();
+    register_and_hold_writes();
     send_starts(1, 3);
     expect(report_batch_submit(&f.edge));
     send_session(false, 2);
@@ -449,7 +464,7 @@ Test(point_reports, a_report_that_is_rejected_in_a_batch_is_retried_alone_before
 
 Test(point_reports, the_reports_of_a_failed_batch_are_retried_alone_unless_there_is_no_leader)
 {
-    register_at_third_level();
+    register_and_hold_writes();
     send_starts(1, 2);
     expect(report_batch_submit(&f.edge));
     respond_to_call(f.asked[0], &(struct lapse_error){LAPSE_UNKNOWN, "the write timed out"});
@@ -467,7 +482,7 @@ Test(point_reports, G8_a_full_window_of_reports_delays_no_claim_of_a_use_and_no_
 {
     lapse_v1_SubscribeRequest other = registration();
     other.kind.registration.instance.bytes[0] = 9;
-    register_at_third_level();
+    register_and_hold_writes();
     send_starts(1, LIMIT_POINT_REPORTS + 10);
     expect_eq(f.n_batches, LIMIT_POINT_REPORTS / REPORTS_PER_COMMAND);
     expect_eq(f.edge.windows[POINT_PATH_BATCHED].n_submitted, LIMIT_POINT_REPORTS);
@@ -479,7 +494,7 @@ Test(point_reports, G8_a_full_window_of_reports_delays_no_claim_of_a_use_and_no_
 
 Test(point_reports, G8_bounded_batched_reports_of_all_streams_share_a_window)
 {
-    register_at_third_level();
+    register_and_hold_writes();
     f.edge.windows[POINT_PATH_BATCHED].n_submitted = LIMIT_EDGE_POINT_REPORTS - 2;
     send_starts(1, 3);
     expect(report_batch_submit(&f.edge));
@@ -492,7 +507,7 @@ Test(point_reports, G8_bounded_batched_reports_of_all_streams_share_a_window)
 
 Test(point_reports, the_reports_of_a_closing_point_do_not_wait)
 {
-    register_at_third_level();
+    register_and_hold_writes();
     send_starts(1, 1);
     send_message(&(lapse_v1_SubscribeRequest){.which_kind = SAYS(ack), .kind.ack.closing = true});
     expect(f.n_batches == 1 && f.n_flushes == 1);
