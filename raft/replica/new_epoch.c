@@ -123,7 +123,8 @@ lapse_result epoch_base_open(struct disk *disk, struct epoch_base *base, struct 
     opened.store = opened.state.store != NULL ? opened.state.store : store_new(NULL);
     opened.state.store = NULL;
     for (uint32_t i = 0; i < opened.state.n_entries && lapse_is_ok(result); i++)
-        result = apply_entry(opened.store, opened.state.first_index + i, &opened.state.entries[i], error);
+        if (opened.state.first_index + i > opened.state.snapshot.index) /* The log can overlap its snapshot. */
+            result = apply_entry(opened.store, opened.state.first_index + i, &opened.state.entries[i], error);
     if (lapse_is_ok(result) && store_epoch(opened.store) == 0)
         result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                             "this node has no data: it was set up to join a cluster but never did");
