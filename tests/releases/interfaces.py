@@ -88,14 +88,26 @@ def list_definitions(schema):
     return found
 
 
+def list_deprecated(schema):
+    """Returns the full names of the deprecated methods, messages and enums of the API, each followed by a dot."""
+    names = []
+    for file in (file for file in schema.file if file.package == "lapse.v1"):
+        names += [each.name for each in (*file.message_type, *file.enum_type) if each.options.deprecated]
+        for service in file.service:
+            names += [f"{service.name}.{method.name}" for method in service.method if method.options.deprecated]
+    return tuple(f"lapse.v1.{name}." for name in names)
+
+
 def find_schema_breaks(released, current):
     """Returns one sentence for each definition of the FileDescriptorSet `released` that `current` has removed or
-    changed."""
-    now = list_definitions(current)
+    changed. The release's programs call changeable RPCs during a rolling upgrade, so only the definitions that the
+    release has deprecated are exempt. test_stable.py protects the stable RPCs beyond that."""
+    now, deprecated = list_definitions(current), list_deprecated(released)
     return [
         f"{name} was {was}, and is now {now.get(name, 'missing')}"
         for name, was in list_definitions(released).items()
-        if now.get(name) != (was.replace("TYPE_UINT32", RETYPED[name]) if name in RETYPED else was)
+        if not f"{name}.".startswith(deprecated)
+        and now.get(name) != (was.replace("TYPE_UINT32", RETYPED[name]) if name in RETYPED else was)
     ]
 
 

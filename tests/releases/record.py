@@ -231,6 +231,7 @@ def main():
     with tempfile.TemporaryDirectory() as temporary:
         release, schema = pathlib.Path(temporary, "release"), interfaces.compile_schema()
         release.mkdir()
+        shutil.copy(HERE / "stable.txt", release)
         interfaces.write_schema(release, schema)
         write_json(release / "event.json", interfaces.list_event_members(schema))
         interfaces.write_abi(release / "liblapse.abi")

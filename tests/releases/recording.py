@@ -125,7 +125,7 @@ class RecordedCluster(Cluster):
         eventually("node 2 listens", lambda: follower.http("/metrics")[0] == 200)
         return follower
 
-    def start_agent(self, endpoint):
+    def start_agent(self, endpoint, extra_config=""):
         """Starts an agent on the state directory `agent`, and waits until it is ready. Returns its process and its HTTP
         port."""
         (certificate, key, ca), (port,), config = self.pki.files("proxy1"), free_ports(1), self.dir / "agent.conf"
@@ -133,6 +133,7 @@ class RecordedCluster(Cluster):
             AGENT_CONFIG.format(
                 endpoint=endpoint, certificate=certificate, key=key, ca=ca, state=self.dir / "agent", port=port
             )
+            + extra_config
         )
         agent = Process("agent", self.dir, LAPSE, "agent", "--config", config).start()
         self.stack.callback(agent.stop, signal.SIGKILL)

@@ -49,6 +49,17 @@ class Interfaces(unittest.TestCase):
         table = ROOT / "client/audit/auditor/audit_readable.c"
         self.assertEqual(set(re.findall(r'{"([\w.]+)", "(\w+)"}', table.read_text())), added, f"update {table}")
 
+    def test_an_rpc_can_be_removed_after_a_release_has_deprecated_it(self):
+        released, current = interfaces.compile_schema(), interfaces.compile_schema()
+        before, after = (
+            find(find(schema.file, "lapse/v1/login.proto").service, "Logins").method for schema in (released, current)
+        )
+        for name in ("List", "ListIssuers"):
+            after.remove(find(after, name))
+        find(before, "List").options.deprecated = True
+        (only_break,) = interfaces.find_schema_breaks(released, current)
+        self.assertIn("Logins.ListIssuers", only_break)
+
     def test_the_schema_check_accepts_only_additions(self):
         def grant(file):
             return find(file("grant").message_type, "Grant")

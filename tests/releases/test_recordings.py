@@ -12,7 +12,7 @@ import unittest
 import pytest
 from google.protobuf import descriptor_pool, json_format, message_factory
 
-from tests.releases import interfaces, record, wire
+from tests.releases import interfaces, record, stable, wire
 from tests.releases.recording import (
     PEER_ADDRESSES,
     RELEASES,
@@ -73,6 +73,13 @@ def find_differences(recorded, current, ids, path=""):
             yield from find_differences(*pair, ids, f"{path}[{index}]")
     elif current != (ids.setdefault(recorded, current) if GRANT_ID.fullmatch(str(recorded)) else recorded):
         yield f"{path} was {recorded!r}, and is now {current!r}"
+
+
+def count_values(value):
+    """Counts the strings, numbers and booleans in a JSON value, regardless of their names and positions."""
+    if not isinstance(value, (dict, list)):
+        return collections.Counter([TIMESTAMP_MS.sub("TIMESTAMP", str(value))])
+    return sum(map(count_values, value.values() if isinstance(value, dict) else value), collections.Counter())
 
 
 class Recordings:
@@ -183,6 +190,15 @@ class SupportedRecordings(Recordings):
     def schema(self):
         return Schema(self.release)
 
+    def assert_recorded_output(self, command):
+        """A changeable command may rename and move its members, but must still print the stored data."""
+        recorded, current = self.expected["queries"][command], self.cluster.query(*command.split())
+        if stable.describe_command(command) is not None:
+            self.assert_compatible(recorded, current, command)
+        else:
+            for old, new in zip(recorded, current, strict=True):
+                self.assertFalse(count_values(old) - count_values(new), command)
+
     def assert_recorded_state(self):
         self.assert_compatible(self.expected["status"], self.cluster.query("cluster", "status")[0], "cluster status")
 
@@ -193,8 +209,8 @@ class SupportedRecordings(Recordings):
         cluster.start_node()
         self.assert_recorded_state()
         self.assertIn("snapshot_index", cluster.query("cluster", "status")[0])
-        for query, output in self.expected["queries"].items():
-            self.assert_compatible(output, cluster.query(*query.split()), query)
+        for query in self.expected["queries"]:
+            self.assert_recorded_output(query)
         self.assert_audit_is_kept(int(self.expected["status"]["revision"]))
 
     def test_a_short_lock_follows_the_rule_of_the_recorded_feature_level(self):
@@ -220,7 +236,7 @@ class SupportedRecordings(Recordings):
         cluster.unpack(self.release)
         cluster.start_restored_node()
         for query in ("policy list", "issuer list", "account list", "cluster roles list"):
-            self.assert_compatible(self.expected["queries"][query], cluster.query(*query.split()), query)
+            self.assert_recorded_output(query)
         self.assertEqual(
             [(grant["resource"], grant["state"]) for grant in cluster.query("list", "--subject", "user:requester1")],
             [("recorded/in-snapshot", "ACTIVE")],
