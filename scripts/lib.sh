@@ -38,7 +38,7 @@ packages=("${core_build_packages[@]}" libhttp-parser-dev libmariadb-dev libpam0g
 # The packages that scripts/build-libraft needs.
 libraft_packages=(autoconf automake ca-certificates libtool make)
 # The packages that the tests of the core need. install_quietly prevents the servers in these packages from starting.
-core_test_packages=(abigail-tools nginx haproxy caddy sudo openssh-client etcd-server redis-server libhiredis-dev faketime
+core_test_packages=(abigail-tools nftables nginx haproxy caddy sudo openssh-client etcd-server redis-server libhiredis-dev faketime
   black clang-format-19 pyflakes3
   golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
   golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc

@@ -15,7 +15,7 @@ import types
 
 from tests.support import network
 from tests.support.agent import Agent
-from tests.support.harness import LONG_LEASES, ROOT, Cluster, eventually, free_ports, principal
+from tests.support.harness import LONG_LEASES, ROOT, Cluster, eventually, free_ports, principal, run
 from tests.support.proxies import Process, fetch
 from tests.support.slow_dns import NameServer
 from tests.support.steady import steady_requests
@@ -28,14 +28,14 @@ SINGLE_NODE_WARNING = "only one node is reachable"
 @dataclasses.dataclass
 class Topology:
     hides_nodes: bool = True  # The addresses that the nodes advertise drop all packets from the site.
+    translates_addresses: bool = False  # The seeds are public addresses, which nftables translates.
     has_proxy: bool = False  # The seeds lead to HAProxy, which does not terminate TLS.
     routes_by_name: bool = False  # All seeds share one port of HAProxy, which selects the node by the TLS server name.
 
 
 TOPOLOGIES = {
     "direct": Topology(hides_nodes=False),
-    # This is the effect of NAT on a client. The test does not translate addresses, which would require nftables.
-    "nat": Topology(),
+    "nat": Topology(translates_addresses=True),
     "proxy": Topology(has_proxy=True),
     "router": Topology(has_proxy=True, routes_by_name=True),
 }
@@ -77,6 +77,20 @@ class Site:
         places = [(at_nodes.address, at_nodes.command)] * 3
         self.cluster = stack.enter_context(Cluster(settings=settings, places=places))
         self.seeds = self.start_haproxy() if topology.has_proxy else list(self.cluster.nodes)
+        if topology.translates_addresses:
+            self.seeds = self.start_nat(at_nodes)
+
+    def start_nat(self, at_nodes):
+        """Forwards one public address to each node, and returns those seeds. The nodes see another source address."""
+        public = {node: f"203.0.113.{node.id}" for node in self.cluster.nodes}
+        rules = ["add table nat"]
+        rules += [f"add chain nat {hook} {{ type nat hook {hook} priority 0; }}" for hook in ("prerouting", "input")]
+        rules += ["add rule nat input ct status dnat snat to 10.77.0.200"]
+        for node, address in public.items():
+            rules += [f"add rule nat prerouting ip daddr {address} tcp dport 7400 dnat to {node.endpoint}"]
+        run(*at_nodes.command, "nft", "; ".join(rules))
+        network.ip("route", "add", "203.0.113.0/24", "via", at_nodes.address)
+        return [types.SimpleNamespace(endpoint=f"{address}:7400") for address in public.values()]
 
     def start(self, process):
         self.stack.callback(process.stop, signal.SIGKILL)
