@@ -8,3 +8,7 @@ overrides:
     options:
       singleQuote: true
       arrowParens: avoid
+  - files: "*.md"
+    options:
+      proseWrap: always
+      plugins: [./scripts/prettier-tables.mjs]
