@@ -12,7 +12,7 @@ import sys
 
 ARCHITECTURE = "docs/ARCHITECTURE.md"
 INTEGRATIONS = "client/integrations"
-ARCHITECTURE_LINES_MAX = 200
+ARCHITECTURE_WORDS_MAX = 2100
 # The C files of these directories are generated, and may exist only in the build directory.
 GENERATED_DIRECTORIES = {
     "proto",
@@ -151,10 +151,10 @@ def check_core(rules):
 
 
 def check_length(root):
-    count = len((root / ARCHITECTURE).read_text(encoding="utf-8").splitlines())
-    if count > ARCHITECTURE_LINES_MAX:
+    count = len((root / ARCHITECTURE).read_text(encoding="utf-8").split())
+    if count > ARCHITECTURE_WORDS_MAX:
         yield (
-            f"{ARCHITECTURE} has {count} lines, and the limit is {ARCHITECTURE_LINES_MAX}; "
+            f"{ARCHITECTURE} has {count} words, and the limit is {ARCHITECTURE_WORDS_MAX}; "
             "move details to a README.md or to docs/design/"
         )
 
