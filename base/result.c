@@ -34,6 +34,7 @@ lapse_result lapse_fail(struct lapse_error *error, enum lapse_code code, const c
     if (error != NULL) {
         va_list args;
         error->code = code;
+        error->has_outcome = false;
         memset(error->reserved, 0, sizeof error->reserved);
         va_start(args, format);
         int n = vsnprintf(error->message, sizeof error->message, format, args);

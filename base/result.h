@@ -56,6 +56,10 @@ typedef struct lapse_result {
 struct lapse_error {
     enum lapse_code code;
     char message[LAPSE_ERROR_MESSAGE_SIZE];
+    /* Details of a failed wait, which lapse_fail clears. Programs read them with lapse_error_get_outcome. */
+    bool has_outcome;
+    uint32_t outcome;
+    uint64_t barrier_id;
     uint64_t reserved[4]; /* Space for the members of later releases (lapse.h). */
 };
 

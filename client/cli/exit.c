@@ -130,7 +130,7 @@ int cli_fail(const struct lapse_error *error)
     if (error->code != LAPSE_ABORTED || !error_has_outcome(error))
         return cli_fail_outcome(error, LAPSE_OUTCOME_PENDING);
     /* An outcome that this release does not define counts as FAILED. */
-    const bool is_not_ended = error_get_outcome(error) == LAPSE_OUTCOME_NOT_ENDED;
+    const bool is_not_ended = error->outcome == LAPSE_OUTCOME_NOT_ENDED;
     return cli_fail_outcome(error, is_not_ended ? LAPSE_OUTCOME_NOT_ENDED : LAPSE_OUTCOME_FAILED);
 }
 

@@ -256,7 +256,7 @@ bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error,
     if (error->code != LAPSE_ABORTED || !error_has_outcome(error))
         return false;
     outcome->failure = *error;
-    const lapse_result result = refresh_view(outcome, error_get_barrier(error), &outcome->view, &query_error);
+    const lapse_result result = refresh_view(outcome, error->barrier_id, &outcome->view, &query_error);
     restore_last_call(outcome);
     if (!lapse_is_ok(result))
         return false;

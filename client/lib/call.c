@@ -70,9 +70,9 @@ bool lapse_error_get_outcome(const struct lapse_error *error, enum lapse_outcome
 {
     if (!error_has_outcome(error))
         return false;
-    *outcome = (enum lapse_outcome)error_get_outcome(error);
+    *outcome = (enum lapse_outcome)error->outcome;
     if (barrier_id != NULL)
-        *barrier_id = error_get_barrier(error);
+        *barrier_id = error->barrier_id;
     return true;
 }
 

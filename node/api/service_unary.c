@@ -45,8 +45,8 @@ void service_finish_call(struct grpc_call *call, const struct lapse_error *error
     }
     struct buf value;
     buf_init(&value, SIZE_MAX);
-    const lapse_result encoded = PROTO_ENCODE(&value, outcome_detail, .outcome = error_get_outcome(error),
-                                              .barrier_id = error_get_barrier(error));
+    const lapse_result encoded =
+        PROTO_ENCODE(&value, outcome_detail, .outcome = error->outcome, .barrier_id = error->barrier_id);
     CHECK(lapse_is_ok(encoded));
     grpc_call_finish_with_detail(call, error->code, error->message,
                                  &(struct grpc_detail){OUTCOME_DETAIL_TYPE, buf_slice(&value)});
