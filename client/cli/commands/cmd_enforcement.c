@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/limits.h"
+#include "client/audit/records/record_source.h"
 #include "client/cli/command.h"
 #include "client/cli/ended_calls.h"
 #include "client/cli/exposures.h"
@@ -15,6 +16,7 @@
 #include "client/cli/supervision.h"
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
+#include "proto/grant/grant.h"
 
 /* --- barriers and receipts ---------------------------------------------------------------------------------------- */
 
@@ -240,6 +242,75 @@ static int report_revocation(struct revocation *revocation)
     return CLI_NO_MATCH;
 }
 
+static void store_barrier_id(void *id, const struct lapse_audit_record *record)
+{
+    struct lapse_event event;
+    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL)))
+        return;
+    *(uint64_t *)id = event.barrier_id;
+    codec_release(&schema_event, &event);
+}
+
+/* Fails if the barrier of the grant's final event is still pending. Succeeds if the caller may not read that event. */
+static lapse_result check_confirmed(struct cli *cli, const struct lapse_grant *grant, struct lapse_error *error)
+{
+    static const struct lapse_audit_callbacks callbacks = {store_barrier_id, NULL};
+    const struct lapse_audit_tail_args range = {.from_revision = grant->ended_revision,
+                                                .to_revision = grant->ended_revision};
+    struct lapse_get_barrier_args args = {0};
+    struct lapse_barrier_view view;
+    if (grant->state != LAPSE_STATE_REVOKED)
+        return lapse_ok();
+    if (grant->ended_revision == 0)
+        return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "PENDING: the cluster is still revoking this grant");
+    lapse_result result = record_source_read(cli->client, cli->timeout_ms, &range, &callbacks, &args.barrier, error);
+    if (lapse_is_ok(result) && args.barrier != 0 &&
+        lapse_is_ok(result = lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, error))) {
+        if (view.barrier.outcome == LAPSE_OUTCOME_PENDING)
+            result = lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
+                                "PENDING: not all enforcement points have confirmed: see `lapse barrier %" PRIu64 "`",
+                                args.barrier);
+        lapse_barrier_view_free(&view);
+    }
+    return result.code == LAPSE_PERMISSION_DENIED || result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
+}
+
+/* Fails with ALREADY_EXISTS if a live extension continues the access of an ended grant, and with DEADLINE_EXCEEDED if
+ * the revocation of the grant or of an extension is pending. */
+static lapse_result check_access_ended(struct cli *cli, const char *grant_id, struct lapse_error *error)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    struct lapse_grant_view view;
+    lapse_result result = lapse_ok();
+    (void)snprintf(id, sizeof id, "%s", grant_id);
+    for (bool is_extension = false; lapse_is_ok(result) && id[0] != '\0'; is_extension = true) {
+        result = lapse_get(cli->client, &(struct lapse_get_args){.grant_id = id}, cli->timeout_ms, &view, error);
+        if (!lapse_is_ok(result))
+            return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
+        if (is_extension && view.grant.state != LAPSE_STATE_PENDING && !lapse_grant_state_is_terminal(view.grant.state))
+            result = lapse_fail(error, LAPSE_ALREADY_EXISTS,
+                                "the access continues under an extension of this grant: run `lapse revoke %s`", id);
+        else
+            result = check_confirmed(cli, &view.grant, error);
+        (void)snprintf(id, sizeof id, "%s", view.extended_by);
+        lapse_grant_view_free(&view);
+    }
+    return result;
+}
+
+/* Like report_earlier_end, for a grant that has no barrier of its own. */
+static int report_without_barrier(struct cli *cli, const char *grant_id)
+{
+    struct lapse_error error;
+    /* Read the exposures last, because a barrier can open one when it completes. */
+    const lapse_result result = check_access_ended(cli, grant_id, &error);
+    const int code = exposures_report_grant(cli, grant_id);
+    if (result.code != LAPSE_ALREADY_EXISTS)
+        return code != CLI_OK || lapse_is_ok(result) ? code : cli_fail(&error);
+    (void)cli_fail(&error);
+    return outcome_worst(code, CLI_INCOMPLETE);
+}
+
 /* Reports the sessions that may have outlived a grant that had already ended. Returns CLI_OK if there are none. */
 static int report_earlier_end(struct revocation *revocation)
 {
@@ -249,7 +320,7 @@ static int report_earlier_end(struct revocation *revocation)
     struct lapse_error error;
     /* A grant has no barrier of its own after an expiry, a release or a bulk revocation. */
     if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
-        return error.code == LAPSE_NOT_FOUND ? exposures_report_grant(cli, args.grant_id) : cli_fail(&error);
+        return error.code == LAPSE_NOT_FOUND ? report_without_barrier(cli, args.grant_id) : cli_fail(&error);
     store_barrier(revocation, view.epoch, &view.barrier);
     lapse_barrier_view_free(&view);
     return revocation->done.barrier.outcome == LAPSE_OUTCOME_ENFORCED ? CLI_OK : report_revocation(revocation);
@@ -263,7 +334,8 @@ static int run_revocation(struct revocation *revocation)
     const int code = cli_fail(&error);
     if (error.code != LAPSE_FAILED_PRECONDITION || revocation->is_bulk || !revocation->outcome.is_required)
         return code;
-    return outcome_worst(code, report_earlier_end(revocation));
+    const int earlier = report_earlier_end(revocation);
+    return earlier == CLI_OK ? code : earlier;
 }
 
 static int cmd_revoke(struct cli *cli)
@@ -426,7 +498,7 @@ const struct cli_command command_revoke = {
                "restarted, the command waits up to 2 seconds for their scans. `lapse sessions --terminated-by` shows "
                "the outcome of each tool call to an MCP server.\n\n"
                "If the grant has already ended, the exit code is 4, 5 or 7 while the cluster has a record of a session "
-               "that may be open, and 10 otherwise.",
+               "that may be open, 9 if an extension continues its access, and 10 otherwise.",
     .flags = revoke_flags,
     .examples = revoke_examples,
     .run = cmd_revoke,

@@ -8,7 +8,7 @@ from tests.support.harness import LONG_LEASES, ROOT, Cluster, eventually
 from tests.support.json_conventions import find_violations
 from tests.support.point import Point
 
-PENDING, FAILED, NO_MATCH, NOT_ENDED, CONFLICT, BAD_RECORDS = 4, 5, 6, 7, 10, 11
+PENDING, FAILED, NO_MATCH, NOT_ENDED, INCOMPLETE, CONFLICT, BAD_RECORDS = 4, 5, 6, 7, 9, 10, 11
 REASON = "--reason", "test"
 
 
@@ -63,6 +63,32 @@ class ExitCodes(unittest.TestCase):
         for command in ("lock", "subject", "user:dev1", *REASON), ("offboard", "user:dev1", *REASON):
             self.lapse(*command, "--until", "committed")
             self.lapse(*command, "--timeout", "1s", code=PENDING)
+
+    def test_revoking_again_reports_a_pending_bulk_revocation_without_a_listed_session(self):
+        grant = self.cluster.request_active(resource="db/bulk")
+        self.point.enforces = False
+        (bulk,) = self.lapse("revoke", "--resource", "db/bulk", "--until", "received")
+        self.lapse("revoke", grant.id, code=PENDING)
+        self.point.enforces = True
+        self.point.acknowledge()
+        self.lapse("barrier", bulk["revision"], "--wait")
+        for user in "operator", "dev1":
+            self.lapse("revoke", grant.id, user=user, code=CONFLICT)
+
+    def test_revoking_an_expired_grant_reports_its_active_extension(self):
+        def extend_short_grant():
+            """Returns None if the grant has expired before the approval of its extension."""
+            grant = self.cluster.request_active(duration_ms=3000).id
+            extended = self.cluster.lapse("dev1", "extend", grant, "--duration=10m", *REASON, "--output=id", code=None)
+            extension = extended.stdout.strip()
+            approved = self.cluster.lapse("oncall", "approve", extension, code=None)
+            return (grant, extension) if approved.returncode == 0 else None
+
+        grant, extension = eventually("a grant is extended", extend_short_grant)
+        eventually("the grant expires", lambda: self.lapse("get", grant)[0]["grant"]["state"] == "EXPIRED", pause_s=0.5)
+        self.assertIn(extension, self.cluster.lapse("operator", "revoke", grant, code=INCOMPLETE).stderr)
+        self.lapse("revoke", extension)
+        self.lapse("revoke", grant, code=CONFLICT)
 
     def test_revoking_again_reports_a_failed_termination(self):
         grants = self.end_grants()
