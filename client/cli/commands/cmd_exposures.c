@@ -425,8 +425,8 @@ const struct cli_command command_exposures_resolve = {
                "includes active grants. It applies only to one instance of `lapse agent`, or of `lapse mcp` with a "
                "server command, that is no longer registered. The cluster rejects it for database backends, roles and "
                "remote calls, which outlive a container.\n\n"
-               "The exit code is 3 if an ID is not open, 5 if an attestation is rejected or a matching exposure "
-               "remains open, and 6 if the selector matches nothing.",
+               "The exit code is 3 if an ID is not open, 6 if the selector matches nothing, 7 if a new exposure "
+               "matches it, and 10 if an attestation is rejected, which leaves its exposure open.",
     .flags = resolve_flags,
     .examples = resolve_examples,
     .run = cmd_exposures_resolve,
