@@ -28,7 +28,7 @@ class Interfaces(unittest.TestCase):
     def test_the_current_version_is_recorded(self):
         version = run(LAPSED, "--version").stdout.split()[1]
         self.assertTrue(SUPPORTED_RELEASES)
-        if re.fullmatch(r"[0-9.]+", version):
+        if not version.endswith("~dev"):
             self.assertIn(version, [release.name for release in RELEASES], "see tests/releases/record.py")
 
     def test_the_schema_is_compatible(self):
