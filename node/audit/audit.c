@@ -151,7 +151,8 @@ bool audit_may_have_gap(struct audit *audit, uint64_t first, uint64_t last)
 {
     if (pthread_mutex_trylock(&audit->lock) != 0)
         return true;
-    const bool has_gap = first <= last && audit_gaps_overlap(&audit->published, first, last);
+    /* A pending verification can still find damage, whose repair leaves a gap. */
+    const bool has_gap = first <= last && (!audit->is_verified || audit_gaps_overlap(&audit->published, first, last));
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     return has_gap;
 }

@@ -477,3 +477,18 @@ Test(audit_damage, a_random_flipped_bit_causes_no_wrong_answer_and_no_endless_re
     }
     audit_world_free(world);
 }
+
+/* The first start after an upgrade takes a snapshot at once, while the Raft log can still replace damaged records. */
+Test(audit_damage, the_raft_log_is_kept_until_the_verification_at_the_start_is_complete)
+{
+    struct audit_world *world = create_verified_world();
+    struct audit_node *node = &world->nodes[0];
+    audit_execute(node, 650, CHANGE_EVENT " WHERE revision = 650");
+    audit_node_start(world, 0, EVENTS);
+    bool may_compact = false;
+    AUDIT_EVENTUALLY((may_compact |= !audit_may_have_gap(node->audit, 1, EVENTS), audit_now(node).corrupt > 0));
+    expect_not(may_compact);
+    expect_only_gap(node, 650, 650);
+    AUDIT_EVENTUALLY(!audit_may_have_gap(node->audit, 1, 600));
+    audit_world_free(world);
+}
