@@ -77,7 +77,7 @@ apt-get update
 # The upgrades below concern only Lapse, because Debian's mirror is unreachable.
 apt list --upgradable 2>/dev/null | sed -n 's,/.*,,p' | xargs --no-run-if-empty apt-mark hold
 apt-get install --yes curl
-# A machine that was installed before 0.7.0 has the transitional package, and the others as its dependencies.
+# A machine that was installed before 0.7.0 has the metapackage, and the others as its dependencies.
 install_old lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy,server}
 apt-mark auto lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy}
 END
@@ -139,7 +139,7 @@ test_upgrade_from_previous() {
   version=$(dpkg-deb -f "$1"/lapse-client_*.deb Version)
   documented=$(documented_command "Upgrade the packages" 2)
   roll_back=$(documented_command "Roll back")
-  say "an upgrade from $previous_version keeps the console on a machine with the transitional package"
+  say "an upgrade from $previous_version keeps the console on a machine with the metapackage"
   from_previous_install "$1"
   on_old <<END
 systemd-run --unit own-console --setenv HOME=/root lapse console --profile operator --no-browser --listen 127.0.0.1:7415
