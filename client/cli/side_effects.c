@@ -1,14 +1,17 @@
 #include "client/cli/side_effects.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/audit/records/record_source.h"
+#include "client/cli/lists.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/lib/api.h"
+#include "proto/policy/policy.h"
 
 #define POLL_INTERVAL_MS 20
 
@@ -57,14 +60,21 @@ static lapse_result await_evaluation(struct cli *cli, struct lapse_hold_list *ho
     }
 }
 
+/* A command that has changed nothing is concerned only with the holds of the kinds that it sets. */
+static bool is_relevant_hold(const struct side_effects *effects, const char *name)
+{
+    return effects->revision != 0 || (effects->scope.covers_role != NULL && strcmp(name, "roles") == 0) ||
+           (effects->scope.covers_eligibility != NULL && strcmp(name, "eligibility") == 0);
+}
+
 /* Prints the open holds on revocations, and returns CLI_INCOMPLETE if there is one. A hold that is older than the
  * change counts too, because the cluster does not record which changes have added revocations to it. */
-static int report_holds(const struct lapse_hold_list *holds)
+static int report_holds(const struct side_effects *effects, const struct lapse_hold_list *holds)
 {
     int code = CLI_OK;
     for (size_t i = 0; i < holds->n_holds; i++) {
         const struct lapse_hold *hold = &holds->holds[i];
-        if (hold->kind != LAPSE_HOLD_MOVERS)
+        if (hold->kind != LAPSE_HOLD_MOVERS || !is_relevant_hold(effects, hold->name))
             continue;
         fputs("lapse: the change is committed, but grants that depended on it may still be active, because a mass "
               "revocation awaits confirmation; see `lapse lifecycle show ",
@@ -102,9 +112,87 @@ static lapse_result add_barriers_since(struct cli *cli, struct side_effects *eff
         return result;
     const struct lapse_audit_tail_args args = {filter, effects->revision + 1, holds.revision};
     if (hold_code != NULL)
-        *hold_code = report_holds(&holds);
+        *hold_code = report_holds(effects, &holds);
     lapse_hold_list_free(&holds);
+    if (effects->revision == 0)
+        return result;
     return record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, effects, error);
+}
+
+bool side_effects_has_role_as(const struct lapse_grant *grant, struct slice member)
+{
+    return principal_matches(member, slice_str(grant->requester)) ||
+           principal_matches(member, slice_str(grant->basis.role_group));
+}
+
+/* A grant records the cause of its revocation only in its reason, whose text is replicated (store/policy/basis.c). */
+static bool is_in_scope(const struct side_effects_scope *scope, const struct lapse_grant *grant)
+{
+    if (strstr(grant->reason, " no longer has the requester role") != NULL)
+        return scope->covers_role != NULL && scope->covers_role(scope->arg, grant);
+    const bool has_lost_eligibility = slice_starts_with(slice_str(grant->reason), slice_str("eligibility ")) ||
+                                      strstr(grant->reason, " is no longer in ") != NULL;
+    return has_lost_eligibility && grant->basis.eligibility[0] != '\0' && scope->covers_eligibility != NULL &&
+           scope->covers_eligibility(scope->arg, grant);
+}
+
+static void store_barrier_id(void *id, const struct lapse_audit_record *record)
+{
+    struct lapse_event event;
+    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL)))
+        return;
+    *(uint64_t *)id = event.barrier_id;
+    codec_release(&schema_event, &event);
+}
+
+lapse_result side_effects_get_barrier(struct cli *cli, const struct lapse_grant *grant, struct lapse_barrier_view *view,
+                                      struct lapse_error *error)
+{
+    static const struct lapse_audit_callbacks callbacks = {store_barrier_id, NULL};
+    const struct lapse_audit_tail_args range = {.from_revision = grant->ended_revision,
+                                                .to_revision = grant->ended_revision};
+    struct lapse_get_barrier_args args = {0};
+    if (grant->ended_revision == 0)
+        return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "PENDING: the cluster is still revoking this grant");
+    const lapse_result result =
+        record_source_read(cli->client, cli->timeout_ms, &range, &callbacks, &args.barrier, error);
+    if (!lapse_is_ok(result))
+        return result;
+    return args.barrier == 0 ? lapse_fail(error, LAPSE_NOT_FOUND, "the revocation has no barrier")
+                             : lapse_get_barrier(cli->client, &args, cli->timeout_ms, view, error);
+}
+
+struct earlier_search {
+    struct cli *cli;
+    struct side_effects *effects;
+};
+
+static lapse_result add_earlier_revocation(void *arg, const void *grant, int64_t now_ms, struct lapse_error *error)
+{
+    const struct earlier_search *search = arg;
+    struct lapse_barrier_view view;
+    (void)now_ms;
+    if (!is_in_scope(&search->effects->scope, grant))
+        return lapse_ok();
+    const lapse_result result = side_effects_get_barrier(search->cli, grant, &view, error);
+    if (!lapse_is_ok(result))
+        return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
+    if (view.barrier.outcome != LAPSE_OUTCOME_ENFORCED)
+        add_barrier(search->effects, view.barrier.id);
+    lapse_barrier_view_free(&view);
+    return result;
+}
+
+/* Adds the unsuccessful barriers of the revoked grants in `effects->scope`. */
+static lapse_result add_earlier_barriers(struct cli *cli, struct side_effects *effects, struct lapse_error *error)
+{
+    static const enum lapse_grant_state revoked = LAPSE_STATE_REVOKED;
+    const struct lapse_list_args args = {
+        .filter = {.requester = effects->scope.requester, .states = &revoked, .n_states = 1},
+        .page_size = LIMIT_PAGE,
+        .page_token = cli->page_token};
+    return cli_list_each(cli, &cli_grants, &args, add_earlier_revocation, &(struct earlier_search){cli, effects},
+                         error);
 }
 
 /* Adds the barriers of all background revocations, and prints any error. Returns an exit code. */
@@ -114,7 +202,12 @@ static int find_cluster_revocations(struct cli *cli, struct side_effects *effect
     const struct lapse_audit_filter filter = {.types = types, .n_types = ARRAY_LEN(types)};
     struct lapse_error error;
     int code = CLI_OK;
-    const lapse_result result = add_barriers_since(cli, effects, filter, &code, &error);
+    const bool has_scope = effects->scope.covers_role != NULL || effects->scope.covers_eligibility != NULL;
+    if (effects->revision == 0 && !has_scope)
+        return code;
+    lapse_result result = add_barriers_since(cli, effects, filter, &code, &error);
+    if (lapse_is_ok(result) && has_scope)
+        result = add_earlier_barriers(cli, effects, &error);
     if (lapse_is_ok(result))
         return code;
     fputs("lapse: the change is committed, but it is unknown whether the access that depended on it has ended\n",
@@ -139,7 +232,7 @@ static int await_barriers(struct cli *cli, struct side_effects *effects, uint64_
 int side_effects_await(struct cli *cli, struct side_effects *effects)
 {
     fflush(cli->out);
-    return await_barriers(cli, effects, 0, effects->revision == 0 ? CLI_OK : find_cluster_revocations(cli, effects));
+    return await_barriers(cli, effects, 0, find_cluster_revocations(cli, effects));
 }
 
 int side_effects_await_bulk_revocations(struct cli *cli, uint64_t revision)

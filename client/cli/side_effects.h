@@ -7,18 +7,30 @@
 #include "client/cli/cli.h"
 #include "client/rpc.h"
 
+/* The roles and eligibility that a command sets. A repeated command revokes nothing, so it reports the grants that were
+ * revoked for the loss of these. Each callback returns whether the command concerns a grant; NULL selects none. */
+struct side_effects_scope {
+    bool (*covers_role)(const void *arg, const struct lapse_grant *grant);
+    bool (*covers_eligibility)(const void *arg, const struct lapse_grant *grant);
+    const void *arg;
+    const char *requester; /* Limits the search to this principal's grants; may be NULL. */
+};
+
 /* The committed changes of one command. A zeroed struct has none. */
 struct side_effects {
     uint64_t revision; /* The revision of the first change. */
+    struct side_effects_scope scope;
     uint64_t *barriers;
     size_t n_barriers;
 };
 
+/* Returns whether the grant's requester may have had its role as `member`, a canonical name, group or pattern. */
+bool side_effects_has_role_as(const struct lapse_grant *grant, struct slice member);
 /* Adds a change, and releases `done`. */
 void side_effects_add(struct side_effects *effects, struct lapse_change *done);
 /* Waits for the barriers of the changes, and of the revocations that the cluster has made since. Prints the barriers
  * and any error, and returns an exit code. It is CLI_INCOMPLETE if a hold may have postponed revocations, or if the
- * caller may no longer read them. Releases `effects`. */
+ * caller may no longer read them. Includes the earlier revocations in `effects->scope`. Releases `effects`. */
 int side_effects_await(struct cli *cli, struct side_effects *effects);
 /* Waits for the barriers of the bulk revocations that were in progress at or after the change at `revision`, except
  * for the one that the change itself has started. Prints the barriers and any error, and returns an exit code. */
@@ -27,6 +39,10 @@ int side_effects_await_bulk_revocations(struct cli *cli, uint64_t revision);
  * Releases `effects` and `done`. */
 int side_effects_report(struct cli *cli, struct side_effects *effects, const char *name, const char *what,
                         struct lapse_change *done);
+/* Reads the barrier of the event that revoked `grant`, which may be that of a bulk revocation. Returns NOT_FOUND if
+ * there is none, and DEADLINE_EXCEEDED if there is no event yet. On success, the caller releases `view`. */
+lapse_result side_effects_get_barrier(struct cli *cli, const struct lapse_grant *grant, struct lapse_barrier_view *view,
+                                      struct lapse_error *error) LAPSE_MUST_USE;
 /* Releases `effects` without waiting. */
 void side_effects_free(struct side_effects *effects);
 

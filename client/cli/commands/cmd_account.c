@@ -172,6 +172,11 @@ static int cmd_account_move(struct cli *cli)
     if (lapse_is_ok(result))
         result = cli_list_each(cli, &cli_accounts, &args, move_account, &moving, &error);
     json_decref(moving.ids);
+    /* A repeated command has no barrier, and thus no evidence that the sessions of the moved accounts are closed. */
+    if (lapse_is_ok(result) && moving.moved + moving.left == 0)
+        result = lapse_fail(&error, LAPSE_NOT_FOUND,
+                            "issuer %.64s has no accounts; `lapse exposures` lists the sessions that may still be open",
+                            cli->operands[0]);
     if (moving.left > 0)
         fprintf(stderr, "lapse: %" PRIu32 " account%s not moved: no new id was given\n", moving.left,
                 moving.left == 1 ? "" : "s");
@@ -285,7 +290,12 @@ static const struct cli_flag move_flags[] = {
     END,
 };
 EXAMPLES(account_move_examples) = {
-    {.what = "move all accounts to a new identity provider", .text = "lapse account move corp newcorp", .as = OPERATOR},
+    {
+        .what = "move all accounts to a new identity provider",
+        .text = "lapse account move corp newcorp",
+        .as = OPERATOR,
+        .exit = 3,
+    },
     NO_EXAMPLES,
 };
 const struct cli_command command_account_move = {

@@ -393,11 +393,44 @@ static int await_barriers(struct cli *cli, uint64_t revision)
     return code;
 }
 
+static bool covers_any(const void *folder, const struct lapse_grant *grant)
+{
+    (void)folder, (void)grant;
+    return true;
+}
+
+static bool covers_role(const void *arg, const struct lapse_grant *grant)
+{
+    const struct folder *folder = arg;
+    for (const struct folder_entry *entry = folder->entries; entry < ARRAY_END(folder->entries, folder->n); entry++)
+        if (entry->item.kind == ITEM_ROLES && (member_roles_bits(&entry->item.roles) & ROLE_REQUESTER) == 0 &&
+            side_effects_has_role_as(grant, entry->member))
+            return true;
+    return false;
+}
+
+static bool covers_eligibility(const void *folder, const struct lapse_grant *grant)
+{
+    return folder_find(folder, ITEM_ELIGIBILITY, slice_str(grant->basis.eligibility)) != NULL;
+}
+
+/* Waits for the revocations since `revision`, which may be 0, and for those of an earlier run with the same files. With
+ * --prune, the files also specify the entries that they omit. Returns an exit code. */
+static int await_side_effects(struct cli *cli, const struct folder *folder, uint64_t revision)
+{
+    struct side_effects effects = {revision, {.arg = folder}};
+    if ((folder->kinds & (1u << ITEM_ROLES)) != 0)
+        effects.scope.covers_role = cli_given(cli, "prune") ? covers_any : covers_role;
+    if ((folder->kinds & (1u << ITEM_ELIGIBILITY)) != 0)
+        effects.scope.covers_eligibility = cli_given(cli, "prune") ? covers_any : covers_eligibility;
+    return side_effects_await(cli, &effects);
+}
+
 /* Waits for the revocations that the cluster performs in the background. Unchanged policies are included, so that a
  * retry does not succeed while a mass revocation still awaits an operator's confirmation. Returns an exit code. */
-static int await_policies(struct cli *cli, const struct cli_changes *changes)
+static int await_revocations(struct cli *cli, const struct cli_changes *changes, uint64_t revision)
 {
-    int code = CLI_OK;
+    int code = await_side_effects(cli, &changes->folder, revision);
     for (uint32_t i = 0; i < changes->folder.n; i++) {
         const struct folder_entry *entry = &changes->folder.entries[i];
         struct policy *policy;
@@ -417,7 +450,7 @@ static int send_changes(struct cli *cli, const struct cli_changes *changes, uint
     const struct lapse_apply_changes_args args = {
         .changes = {.reason = cli_text(cli, "reason"), .source = cli_text(cli, "source")}};
     struct lapse_error error;
-    struct side_effects effects = {0};
+    uint64_t first_revision = 0; /* The first step that may have side effects. */
     int outcome = CLI_OK;
     for (uint32_t from = 0, n; from < changes->n_sent; from += n) {
         bool has_policy = false;
@@ -436,17 +469,16 @@ static int send_changes(struct cli *cli, const struct cli_changes *changes, uint
                     n == 1 ? "change is" : "changes are", *revision);
         for (const struct cli_change *change = changes->all + from; change < changes->all + from + n; change++) {
             has_policy = has_policy || change->item.policy.len > 0;
-            if (effects.revision == 0 && change->was != NULL &&
+            if (first_revision == 0 && change->was != NULL &&
                 (change->item.kind != ITEM_POLICY || change->item.policy.len == 0))
-                effects.revision = *revision;
+                first_revision = *revision;
         }
         if (has_policy)
             outcome = outcome_worst(outcome, await_barriers(cli, *revision));
     }
     /* Ignore the result, because this check only prints warnings. */
     (void)warn_unmatched(cli, changes, true, &error).code;
-    outcome = outcome_worst(outcome, side_effects_await(cli, &effects));
-    return outcome_worst(outcome, await_policies(cli, changes));
+    return outcome_worst(outcome, await_revocations(cli, changes, first_revision));
 }
 
 /* --- Shared by diff and apply ------------------------------------------------------------------------------------- */
@@ -504,7 +536,7 @@ static int cmd_diff_or_apply(struct cli *cli)
     fflush(cli->out);
     int code = !lapse_is_ok(result) ? cli_fail(&error)
                : changes.n_sent > 0 ? check_and_send(cli, &changes, &revision)
-               : applies            ? await_policies(cli, &changes)
+               : applies            ? await_revocations(cli, &changes, 0)
                                     : CLI_OK;
     if (lapse_is_ok(result) && list != NULL)
         output_json_line(cli->out, json_pack("{s:s, s:O, s:O*, s:o}", "id", changes.id, "changes", list, "losses",

@@ -7,6 +7,8 @@
 #include "client/cli/output.h"
 #include "client/cli/side_effects.h"
 #include "client/rpc.h"
+#include "proto/grant/principal.h"
+#include "proto/policy/login.h"
 
 /* Prints one domain per line, for scripts. */
 static int cmd_domains_list(struct cli *cli)
@@ -132,6 +134,24 @@ static bool may_revoke_grants(const struct cli *cli)
     return cli->command != &command_cluster_roles_certify;
 }
 
+static bool covers_role(const void *member, const struct lapse_grant *grant)
+{
+    return side_effects_has_role_as(grant, *(const struct slice *)member);
+}
+
+/* Waits for the revocations that the member's loss of the requester role has caused. Returns an exit code. */
+static int await_revocations(struct cli *cli, const char *name, uint64_t revision)
+{
+    char buf[LIMIT_PRINCIPAL];
+    struct slice member = slice_str("*"), canonical;
+    struct side_effects effects = {revision, {.covers_role = covers_role, .arg = &member}};
+    if (strchr(name, '*') == NULL && !principal_is_group(slice_str(name)))
+        effects.scope.requester = name; /* The node canonicalizes the name with the local domains. */
+    else if (lapse_is_ok(principal_canonical(slice_str(name), slice_str(""), "member", buf, &canonical, NULL)))
+        member = canonical;
+    return side_effects_await(cli, &effects);
+}
+
 static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
 {
     const bool certifies = cli->command == &command_cluster_roles_certify;
@@ -158,7 +178,7 @@ static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
         output_json_response(cli->out, &schema_roles_change, &change, cli_request_id());
     else
         fprintf(cli->out, "Done, at revision %" PRIu64 ".\n", change.revision);
-    return may_revoke_grants(cli) ? side_effects_await(cli, &(struct side_effects){change.revision}) : CLI_OK;
+    return may_revoke_grants(cli) ? await_revocations(cli, cli->operands[0], change.revision) : CLI_OK;
 }
 
 static bool names_enforcer(const struct cli *cli)

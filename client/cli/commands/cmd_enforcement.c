@@ -5,7 +5,6 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/limits.h"
-#include "client/audit/records/record_source.h"
 #include "client/cli/command.h"
 #include "client/cli/ended_calls.h"
 #include "client/cli/exposures.h"
@@ -13,6 +12,7 @@
 #include "client/cli/known_name.h"
 #include "client/cli/lists.h"
 #include "client/cli/outcome.h"
+#include "client/cli/side_effects.h"
 #include "client/cli/supervision.h"
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
@@ -242,34 +242,18 @@ static int report_revocation(struct revocation *revocation)
     return CLI_NO_MATCH;
 }
 
-static void store_barrier_id(void *id, const struct lapse_audit_record *record)
-{
-    struct lapse_event event;
-    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL)))
-        return;
-    *(uint64_t *)id = event.barrier_id;
-    codec_release(&schema_event, &event);
-}
-
 /* Fails if the barrier of the grant's final event is still pending. Succeeds if the caller may not read that event. */
 static lapse_result check_confirmed(struct cli *cli, const struct lapse_grant *grant, struct lapse_error *error)
 {
-    static const struct lapse_audit_callbacks callbacks = {store_barrier_id, NULL};
-    const struct lapse_audit_tail_args range = {.from_revision = grant->ended_revision,
-                                                .to_revision = grant->ended_revision};
-    struct lapse_get_barrier_args args = {0};
     struct lapse_barrier_view view;
     if (grant->state != LAPSE_STATE_REVOKED)
         return lapse_ok();
-    if (grant->ended_revision == 0)
-        return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "PENDING: the cluster is still revoking this grant");
-    lapse_result result = record_source_read(cli->client, cli->timeout_ms, &range, &callbacks, &args.barrier, error);
-    if (lapse_is_ok(result) && args.barrier != 0 &&
-        lapse_is_ok(result = lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, error))) {
+    lapse_result result = side_effects_get_barrier(cli, grant, &view, error);
+    if (lapse_is_ok(result)) {
         if (view.barrier.outcome == LAPSE_OUTCOME_PENDING)
             result = lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
                                 "PENDING: not all enforcement points have confirmed: see `lapse barrier %" PRIu64 "`",
-                                args.barrier);
+                                view.barrier.id);
         lapse_barrier_view_free(&view);
     }
     return result.code == LAPSE_PERMISSION_DENIED || result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;

@@ -2,13 +2,14 @@
 
 import json
 import re
+import time
 import unittest
 
-from tests.support.harness import LONG_LEASES, ROOT, Cluster, eventually
+from tests.support.harness import LONG_LEASES, ROOT, Cluster, eventually, principal
 from tests.support.json_conventions import find_violations
 from tests.support.point import Point
 
-PENDING, FAILED, NO_MATCH, NOT_ENDED, INCOMPLETE, CONFLICT, BAD_RECORDS = 4, 5, 6, 7, 9, 10, 11
+ERROR, PENDING, FAILED, NO_MATCH, NOT_ENDED, INCOMPLETE, CONFLICT, BAD_RECORDS = 3, 4, 5, 6, 7, 9, 10, 11
 REASON = "--reason", "test"
 
 
@@ -128,6 +129,88 @@ class ExitCodes(unittest.TestCase):
             self.lapse(*command, path, code=NOT_ENDED)
         self.lapse("exposures", "resolve", "--point", "db", *REASON)
         self.lapse("policy", "apply", path)
+
+    def apply_command(self, name, **document):
+        """Writes a file, and returns the command that applies it."""
+        path = self.cluster.dir / f"{name}.yaml"
+        path.write_text(json.dumps(document))
+        return "apply", path, "--yes", *REASON
+
+    def test_repeating_a_change_of_roles_or_eligibility_reports_the_sessions_that_it_has_revoked(self):
+        def set_roles(user, role):
+            return "cluster", "roles", "set", principal(user), role
+
+        def put(user, resource):
+            flags = "--member", principal(user), "--resource", resource, "--expires", "+1d"
+            return "eligibility", "put", user, *flags, *REASON
+
+        def roles(user):
+            return [{"member": principal(user), "roles": ["auditor"]}]
+
+        def eligibility(user):
+            until = time.strftime("%Y-%m-%d", time.gmtime(time.time() + 3 * 86400))
+            return [{"name": user, "member": principal(user), "resources": ["web/*"], "reason": "test", "until": until}]
+
+        rule = {"name": "all", "requesters": ["*"], "resources": ["db/*"], "eligibility": "required"}
+        self.lapse(*self.apply_command("policy", policy="db", rules=[rule]))
+        self.point.deregister()
+        unrelated = [
+            self.apply_command("unrelated", roles=roles("dev2"), eligibility=eligibility("dev2")),
+            set_roles("dev2", "auditor"),
+            put("dev2", "web/*"),
+        ]
+        # Each row has a command, and the exit code of its repetition if no session is open.
+        for command, code in [
+            (set_roles("dev1", "auditor"), 0),
+            (set_roles("dev1", "--remove"), NO_MATCH),
+            (put("dev1", "web/*"), 0),
+            (("eligibility", "remove", "dev1"), ERROR),
+            (self.apply_command("roles", roles=roles("dev1")), 0),
+            (self.apply_command("eligibility", eligibility=eligibility("dev1")), 0),
+            ((*self.apply_command("pruned", eligibility=[]), "--prune"), 0),
+        ]:
+            self.lapse(*set_roles("dev1", "requester"))
+            self.lapse(*put("dev1", "db/*"))
+            with Point(self.cluster, "edge", lease_ms=60000, ends="SESSIONS", locations=["host1"]) as self.point:
+                self.open_session("db/orders")
+                self.point.deregister(not_ended=True)
+                eventually("the exposure is open", lambda: self.lapse("exposures"))
+            self.lapse(*command, code=NOT_ENDED)
+            self.lapse(*command, code=code or NOT_ENDED)
+            for other in unrelated:
+                self.lapse(*other)
+            self.lapse("exposures", "resolve", "--point", "edge", *REASON)
+            self.lapse(*command, code=code)
+
+    def test_applying_roles_again_reports_their_hold_and_its_confirmation(self):
+        users = "dev1", "dev2"
+        for user in users:
+            request = dict(subject=principal(user), resource="db/orders", actions=["read"], justification="work")
+            grant = self.cluster.grants(user, "Request", duration_ms=3600000, **request).grant
+            self.cluster.grants("oncall", "Approve", grant_id=grant.id)
+        self.point.deregister(not_ended=True)
+        eventually("the exposure is open", lambda: self.lapse("exposures"))
+        self.lapse("lifecycle", "set", "--movers", 1)
+        apply = self.apply_command("roles", roles=[{"member": principal(user), "roles": ["auditor"]} for user in users])
+        for _ in range(2):
+            self.lapse(*apply, code=INCOMPLETE)
+        self.lapse("lifecycle", "confirm", "roles", code=NOT_ENDED)
+        self.lapse(*apply, code=NOT_ENDED)
+
+    def test_a_removal_or_logout_fails_if_its_object_is_already_gone(self):
+        for command in [
+            ("account", "move", "corp", "newcorp"),
+            ("account", "remove", "corp", "dev1"),
+            ("campaign", "close", "review"),
+            ("issuer", "release-name", "user:dev3"),
+            ("issuer", "remove", "corp", "--accounts"),
+            ("lifecycle", "confirm", "roles"),
+            ("logout", "--issuer", "corp"),
+            ("logout", "user:dev1"),
+            ("policy", "remove", "db"),
+            ("scim", "remove", "corp"),
+        ]:
+            self.lapse(*command, code=ERROR)
 
     def test_every_form_of_revoke_prints_one_object_with_the_same_members(self):
         for flags in [], ["--progress"], ["--until", "committed"]:
