@@ -47,6 +47,24 @@ static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
                 upgrade->requested_level, upgrade->level);
 }
 
+/* Fails if a node supports a level above `level`. A node of the old release selects its own highest level, and reports
+ * success although the upgrade is incomplete. */
+static lapse_result require_highest_level(struct cli *cli, uint32_t level, struct lapse_error *error)
+{
+    struct lapse_cluster_status status;
+    lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, error);
+    if (!lapse_is_ok(result))
+        return result;
+    for (size_t i = 0; i < status.n_nodes && lapse_is_ok(result); i++)
+        if (status.nodes[i].level > level)
+            result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                                "cannot raise the feature level to %" PRIu32 ", because a node supports only level "
+                                "%" PRIu32 "; upgrade the older nodes, which `lapse cluster status` shows",
+                                status.nodes[i].level, level);
+    lapse_cluster_status_free(&status);
+    return result;
+}
+
 static int cmd_upgrade(struct cli *cli)
 {
     char **left_behind;
@@ -61,6 +79,10 @@ static int cmd_upgrade(struct cli *cli)
         return cli_fail(&error);
     /* The exit code is 10 when a node or a point is too old, also with --dry-run. */
     bool stays = upgrade.n_nodes + upgrade.n_points > 0;
+    if (!stays && !lapse_is_ok(require_highest_level(cli, upgrade.requested_level, &error))) {
+        lapse_upgrade_free(&upgrade);
+        return cli_fail(&error);
+    }
     if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_upgrade, &upgrade, cli_request_id());
     else if (stays)

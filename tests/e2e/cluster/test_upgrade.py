@@ -111,6 +111,9 @@ class Upgrade(unittest.TestCase):
         with Load(cluster) as load:
             self.restart(first, NEXT)
             self.check_new_command_is_rejected(first, load)
+            self.lead(second)
+            refusal = cluster.lapse("operator", "cluster", "upgrade", node=second, code=10).stderr
+            self.assertIn("upgrade the older nodes", refusal)
             self.lead(first)
             self.check_new_command_is_rejected(first, load)
             output = cluster.lapse("operator", "cluster", "upgrade", "--dry-run", code=10).stdout
