@@ -345,17 +345,18 @@ class BenchTest(unittest.TestCase):
     def test_an_operator_with_an_encrypted_ca_key_prepares_credentials_for_another_user(self):
         script = documents.block("docs/guides/benchmark.md", "lapse pki issue")
         with Cluster(starter=True) as cluster:
-            pki, directory, endpoint = cluster.pki.dir, cluster.pki.dir.parent, cluster.nodes[0].endpoint
+            pki, directory = cluster.pki.dir, cluster.pki.dir.parent
+            endpoints = ",".join(node.endpoint for node in cluster.nodes)  # The benchmark needs the leader.
             (directory / "passphrase").write_text("an example passphrase\n")
             encrypt = "openssl", "pkey", "-in", pki / "ca.key", "-aes256", "-passout", f"file:{directory}/passphrase"
             (pki / "ca.key").write_text(run(*encrypt).stdout)
             env = cluster.environment("operator") | {"LAPSE_PASSPHRASE_FILE": "passphrase"}
             env["PATH"] = f"{BENCH.parent}:{BUILD}/client:{os.environ['PATH']}"
-            script = re.sub(r"--endpoints \S+", f"--endpoints {endpoint}", script)
+            script = re.sub(r"--endpoints \S+", f"--endpoints {endpoints}", script)
             run("setsid", "--wait", "bash", "-euc", script, cwd=directory, env=env)
             secrets = {path.read_text() for path in pki.glob("*.key")}
             self.assertEqual([path for path in (directory / "bench").iterdir() if path.read_text() in secrets], [])
-            flags = "--endpoints", endpoint, "--credentials", directory / "bench"
+            flags = "--endpoints", endpoints, "--credentials", directory / "bench"
             self.bench("revocation", "--brief", *flags)
             self.bench("teardown", *flags)
 

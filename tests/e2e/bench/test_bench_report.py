@@ -60,7 +60,7 @@ class ReportTest(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(self.dir)), ["lapse-bench-report.html", "lapse-bench-report.json"])
         self.result = json.loads((self.dir / "lapse-bench-report.json").read_text())
         self.page = (self.dir / "lapse-bench-report.html").read_text()
-        verdict = ["pass", "error", "fail", "inconclusive"][code]
+        verdict = {0: "pass", ERROR: "error", FAIL: "fail"}[code]
         self.assertEqual(self.result["verdict"]["result"], verdict)
         self.assertTrue(out.startswith(f"Verdict: {verdict}."), out)
         self.assertNotRegex(self.page, r"<script|<link|src=|href=|url\(|\b(nan|inf)\b")
