@@ -6,7 +6,7 @@
  *     | the events after its cursor, or a snapshot and events
  *     |
  *     | goodbye --> forwarded to the leases --> deregistration committed, or LIMIT_POINT_LEAVE_MS --> OK
- *     | the leases end the instance --> PointEnded --> ABORTED
+ *     | the leases end the instance --> PointEnded --> ABORTED, or a closed connection (discard_backlog)
  *     '-- invalid claim, role lost, or node shutdown --> the corresponding status
  *
  * The point gets a subscription (subscription.h) to the usable grants in its scope and their events. It also gets all
@@ -262,6 +262,19 @@ static const struct {
                             "a newer stream of the same enforcement point instance has replaced this stream"},
 };
 
+/* Closes the connection of an expired instance if it has a backlog and no other call. The point would discard those
+ * events with its cache, and they would delay the snapshots of all points on its link. The point receives PointEnded
+ * when it reconnects. */
+static void discard_backlog(const struct point_stream *stream)
+{
+    static const struct lapse_error cause = {LAPSE_ABORTED, "closed to discard the events of an expired instance"};
+    const struct grpc_connection *connection = grpc_call_connection(stream->subscription.grpc);
+    struct stream *transport = grpc_connection_stream(connection);
+    if (transport != NULL && grpc_connection_calls(connection) == 1 &&
+        stream_pending(transport) >= LIMIT_STREAM_LOW_WATER)
+        stream_close(transport, &cause);
+}
+
 static void end_instance(void *owner, enum lease_end reason)
 {
     struct point_stream *stream = owner;
@@ -282,6 +295,8 @@ static void end_instance(void *owner, enum lease_end reason)
             &bytes);
     }
     subscription_end(&stream->subscription, endings[reason].code, endings[reason].message);
+    if (reason == LEASE_END_EXPIRED)
+        discard_backlog(stream);
 }
 
 static const struct core_point_handler point_handler = {

@@ -428,6 +428,7 @@ void fixture_begin(void)
     methods[0] = *service_enforcement_methods(&n);
     methods[1] = *service_second_stream_methods(&n);
     (void)grpc_serve(&loop, b, methods, ARRAY_LEN(methods), NULL, &server_handler, &server);
+    f.transport = a;
     channel = grpc_channel_new(&loop, a, &options, &client_handler, NULL);
     while (!grpc_channel_is_ready(channel))
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -435,7 +436,8 @@ void fixture_begin(void)
 
 void fixture_end(void)
 {
-    grpc_channel_close(channel);
+    if (!channel_closed)
+        grpc_channel_close(channel);
     fixture_run();
     (void)report_batch_submit(&f.edge);
     while (f.n_asked > 0)

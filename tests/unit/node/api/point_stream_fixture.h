@@ -34,6 +34,7 @@ struct fixture {
     struct ring *ring;
     int64_t now_ms;
     /* State of the point. */
+    struct stream *transport;
     struct grpc_request *request; /* NULL once the call has completed. */
     struct seen seen[SEEN_MAX];
     uint32_t n_seen;

@@ -960,6 +960,33 @@ static const struct ending {
                {LEASE_END_UNKNOWN, LAPSE_ABORTED, true},
                {LEASE_END_REPLACED, LAPSE_ABORTED, false}};
 
+/* Ends the instance while its connection is full, and then reads all output. */
+static void end_with_backlog(enum lease_end reason)
+{
+    register_and_admit();
+    stream_pause_reading(f.transport, true);
+    stop_reading();
+    f.point->on_ended(f.owner, reason);
+    grpc_request_pause(f.request, false);
+    stream_pause_reading(f.transport, false);
+    fixture_run();
+    expect(f.ended);
+}
+
+Test(point_stream, only_the_backlog_of_an_expired_instance_is_discarded)
+{
+    for (size_t i = 0; i < ARRAY_LEN(endings); i++) {
+        if (endings[i].why == LEASE_END_EXPIRED)
+            continue;
+        end_with_backlog(endings[i].why);
+        expect_eq(f.code, endings[i].code);
+        expect(f.n_seen > 1);
+    }
+    end_with_backlog(LEASE_END_EXPIRED);
+    expect_eq(f.code, LAPSE_UNAVAILABLE);
+    expect_eq(f.n_seen, 0);
+}
+
 Test(point_stream, an_ended_instance_receives_the_reason)
 {
     for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
