@@ -34,6 +34,24 @@ void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry 
     }
 }
 
+/* Lets `entry` represent its owner instead of `first`. */
+static void replace_first(struct fair_queue *queue, struct fair_entry *first, struct fair_entry *entry)
+{
+    entry->is_first = true;
+    TAILQ_INSERT_AFTER(&queue->round_robin, first, entry, in_round_robin);
+    LIST_INSERT_AFTER(first, entry, bucket);
+    first->is_first = false;
+    TAILQ_REMOVE(&queue->round_robin, first, in_round_robin);
+    LIST_REMOVE(first, bucket);
+}
+
+void fair_queue_put_first(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry)
+{
+    fair_queue_put(queue, owner, entry);
+    if (!entry->is_first)
+        replace_first(queue, entry->next, entry);
+}
+
 static struct fair_entry *dequeue_first(struct fair_queue *queue, struct fair_entry *first)
 {
     TAILQ_REMOVE(&queue->round_robin, first, in_round_robin);
@@ -62,11 +80,8 @@ void fair_queue_remove(struct fair_queue *queue, struct fair_entry *entry)
     if (!entry->is_queued)
         return;
     if (entry->is_first && next != entry) {
-        next->is_first = true;
-        TAILQ_INSERT_AFTER(&queue->round_robin, entry, next, in_round_robin);
-        LIST_INSERT_AFTER(entry, next, bucket);
-    }
-    if (entry->is_first) {
+        replace_first(queue, entry, next);
+    } else if (entry->is_first) {
         TAILQ_REMOVE(&queue->round_robin, entry, in_round_robin);
         LIST_REMOVE(entry, bucket);
     }

@@ -16,7 +16,7 @@
 /* A zeroed entry is in no queue. */
 struct fair_entry {
     bool is_queued;
-    bool is_first; /* Set for an owner's oldest entry. Only that entry uses `in_round_robin` and `bucket`. */
+    bool is_first; /* Set for an owner's first entry. Only that entry uses `in_round_robin` and `bucket`. */
     uint32_t owner;
     struct fair_entry *next, *previous; /* Circular list of the owner's entries. */
     TAILQ_ENTRY(fair_entry) in_round_robin;
@@ -37,6 +37,8 @@ static inline bool fair_queue_is_empty(const struct fair_queue *queue)
 uint32_t fair_queue_owner(struct slice name);
 /* Appends an entry, which must not be queued, after the other entries of its owner. */
 void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry);
+/* Like fair_queue_put, but inserts the entry before the other entries of its owner, whose turn does not change. */
+void fair_queue_put_first(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry);
 /* Removes and returns the next entry. The queue must not be empty. */
 struct fair_entry *fair_queue_take(struct fair_queue *queue);
 /* Removes and returns the next entry for which `may` returns true, or returns NULL. `may` is called only with the first

@@ -13,9 +13,15 @@
 #define FAST_BYTES_PER_SECOND 1000000
 /* A long slot completes most snapshots, so that the first points of a site recover early. */
 #define LONG_SLOT_US 5000000
-/* The last slot is short and prefers untested transfers, so that it soon finds a fast one among many slow ones. */
-#define SHORT_SLOT (SNAPSHOT_SLOTS - 1)
+/* One slot is short and prefers untested transfers, so that it soon finds a fast one among many slow ones. */
+#define SHORT_SLOT (SNAPSHOT_SLOTS - 2)
 #define SHORT_SLOT_US 25000
+/* The last slot is used only while all other holders are distant. They need more data in transit to fill their link,
+ * whereas that data would overflow the queue of a nearer link. */
+#define DISTANT_SLOT (SNAPSHOT_SLOTS - 1)
+#define DISTANT_ROUND_TRIP_US 120000
+/* An untested transfer with a shorter round trip is tested first, because its link is unlikely to be congested. */
+#define NEARBY_ROUND_TRIP_US 10000
 /* A transfer loses its slot after this time without an echo. It allows for three retransmission timeouts. */
 #define ECHO_TIMEOUT_US 2000000
 /* Interval between the probes of a transfer that does not have to wait. A client limits the rate of control frames. */
@@ -56,7 +62,10 @@ static void set_state(struct snapshot_transfer *transfer, enum transfer_state st
         if (slots->holders[i] == transfer && state != TRANSFER_SENDING && state != TRANSFER_YIELDING)
             slots->holders[i] = NULL;
     transfer->state = state;
-    if (state == TRANSFER_WAITING)
+    const bool is_nearby = transfer->round_trip_us < NEARBY_ROUND_TRIP_US;
+    if (state == TRANSFER_WAITING && transfer->queue == &slots->untested && is_nearby)
+        fair_queue_put_first(transfer->queue, transfer->principal, &transfer->in_queue);
+    else if (state == TRANSFER_WAITING)
         fair_queue_put(transfer->queue, transfer->principal, &transfer->in_queue);
     else if (state == TRANSFER_SENDING)
         transfer->queue = &slots->slow;
@@ -120,10 +129,20 @@ static void assign_slot(struct snapshot_slots *slots, uint32_t slot, int64_t now
     slots->io->resume(transfer->owner);
 }
 
+static bool are_holders_distant(const struct snapshot_slots *slots)
+{
+    for (uint32_t i = 0; i < DISTANT_SLOT; i++) {
+        const struct snapshot_transfer *holder = slots->holders[i];
+        if (holder == NULL || holder->round_trip_us == INT64_MAX || holder->round_trip_us < DISTANT_ROUND_TRIP_US)
+            return false;
+    }
+    return true;
+}
+
 static void assign_free_slots(struct snapshot_slots *slots, int64_t now_us)
 {
     for (uint32_t i = 0; i < SNAPSHOT_SLOTS && has_waiting_transfers(slots); i++)
-        if (slots->holders[i] == NULL)
+        if (slots->holders[i] == NULL && (i != DISTANT_SLOT || are_holders_distant(slots)))
             assign_slot(slots, i, now_us);
 }
 

@@ -20,7 +20,7 @@
 
 #include "base/fair_queue.h"
 
-#define SNAPSHOT_SLOTS 3u
+#define SNAPSHOT_SLOTS 4u
 
 struct snapshot_transfer;
 

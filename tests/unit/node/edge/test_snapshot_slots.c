@@ -6,6 +6,7 @@
 #include "tests/unit/unit.h"
 
 #define SLICE_BYTES 65536
+#define USUAL_SLOTS (SNAPSHOT_SLOTS - 1) /* The last slot is for distant receivers. */
 #define STEP_US 250
 #define PROBES_MAX 256u
 /* Rates in bytes per second. */
@@ -117,10 +118,16 @@ static uint32_t count_complete(const struct receiver *first, uint32_t n)
 Test(snapshot_slots, slow_receivers_use_all_slots_and_no_more)
 {
     const struct receiver *site = add_receivers(12, 1, (struct receiver){.rate = SLOW, .slices = 10});
-    expect_eq(run_for_ms(5000), SNAPSHOT_SLOTS);
+    expect_eq(run_for_ms(5000), USUAL_SLOTS);
     expect(count_complete(site, 12) >= 4, "the first receivers must not wait for the last ones");
-    expect_eq(run_for_ms(5000), SNAPSHOT_SLOTS);
+    expect_eq(run_for_ms(5000), USUAL_SLOTS);
     expect_eq(count_complete(site, 12), 12);
+}
+
+Test(snapshot_slots, slow_and_distant_receivers_get_one_more_slot)
+{
+    (void)add_receivers(12, 1, (struct receiver){.rate = SLOW, .round_trip_us = 200000, .slices = 100});
+    expect_eq(run_for_ms(5000), SNAPSHOT_SLOTS);
 }
 
 Test(snapshot_slots, distant_receivers_with_links_of_their_own_load_in_parallel)
@@ -136,7 +143,7 @@ Test(snapshot_slots, receivers_that_become_slow_need_slots_again)
     for (uint32_t i = 0; i < 12; i++)
         site[i].rate = SLOW;
     (void)run_for_ms(2000);
-    expect_eq(run_for_ms(2000), SNAPSHOT_SLOTS);
+    expect_eq(run_for_ms(2000), USUAL_SLOTS);
 }
 
 Test(snapshot_slots, a_frozen_receiver_loses_its_slot_and_continues_later)
@@ -155,7 +162,7 @@ Test(snapshot_slots, a_frozen_receiver_loses_its_slot_and_continues_later)
 
 Test(snapshot_slots, a_deliberately_slow_receiver_loses_a_long_slot)
 {
-    (void)add_receivers(SNAPSHOT_SLOTS, 1, (struct receiver){.rate = TRICKLE, .slices = 1000});
+    (void)add_receivers(USUAL_SLOTS, 1, (struct receiver){.rate = TRICKLE, .slices = 1000});
     const struct receiver *other = add_receivers(1, 1, (struct receiver){.rate = SLOW, .slices = 20});
     (void)run_for_ms(15000);
     expect_eq(count_complete(other, 1), 1);
@@ -176,6 +183,18 @@ Test(snapshot_slots, a_nearby_receiver_overtakes_a_slow_site_of_its_own_principa
     const struct receiver *nearby = add_receivers(1, 1, (struct receiver){.rate = NEARBY, .slices = 1000});
     (void)run_for_ms(1000);
     expect_eq(count_complete(nearby, 1), 1);
+}
+
+Test(snapshot_slots, nearby_receivers_do_not_wait_for_the_first_slices_of_a_slow_site)
+{
+    const struct receiver *site =
+        add_receivers(40, 1, (struct receiver){.rate = SLOW, .round_trip_us = 30000, .slices = 5});
+    (void)run_for_ms(100);
+    const struct receiver *nearby = add_receivers(5, 1, (struct receiver){.rate = NEARBY, .slices = 5});
+    (void)run_for_ms(500);
+    expect_eq(count_complete(nearby, 5), 5);
+    (void)run_for_ms(20000);
+    expect_eq(count_complete(site, 40), 40);
 }
 
 /* A slow site of principal 1 has the long slots. Another principal keeps opening transfers that read no slice. */
