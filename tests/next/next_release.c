@@ -1,10 +1,13 @@
 /* The next release of lapsed, for the test of rolling upgrades: Cluster.Note sends the command NOTE. */
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
+#include "proto/api/schema_index.h"
 #include "tests/next/next.h"
 
 const struct grpc_method *__real_service_cluster_methods(size_t *n);
 const struct grpc_method *__wrap_service_cluster_methods(size_t *n);
+const struct schema_method *__real_schema_find_method(struct slice path);
+const struct schema_method *__wrap_schema_find_method(struct slice path);
 
 static lapse_result prepare_note(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
@@ -24,4 +27,11 @@ const struct grpc_method *__wrap_service_cluster_methods(size_t *n)
         methods[i] = released[i];
     methods[(*n)++] = note;
     return methods;
+}
+
+/* The edge normalizes each write by its schema. Cluster.Note has the request type of Cluster.Status. */
+const struct schema_method *__wrap_schema_find_method(struct slice path)
+{
+    const bool is_note = slice_equal(path, slice_str(note.path));
+    return __real_schema_find_method(is_note ? slice_str("/lapse.v1.Cluster/Status") : path);
 }
