@@ -112,7 +112,7 @@ class Upgrade(unittest.TestCase):
             self.restart(first, NEXT)
             self.check_new_command_is_rejected(first, load)
             self.lead(second)
-            refusal = cluster.lapse("operator", "cluster", "upgrade", node=second, code=10).stderr
+            refusal = cluster.lapse("operator", "cluster", "upgrade", "--endpoints", second.endpoint, code=10).stderr
             self.assertIn("upgrade the older nodes", refusal)
             self.lead(first)
             self.check_new_command_is_rejected(first, load)
