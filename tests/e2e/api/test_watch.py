@@ -4,6 +4,7 @@ gap."""
 import contextlib
 import itertools
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -428,11 +429,18 @@ class SlowLinks(unittest.TestCase):
         self.assertNotIn("stale", control.log())
 
     def test_G7_fresh_a_stale_command_resumes_at_another_node(self):
-        # Without --endpoints, the command discovers the other nodes.
-        command = self.start("command", [self.slow], LAPSE, "watch", "--progress")
-        eventually("the command watches", lambda: "-- at" in command.log())
-        self.slow.rate = 1000
-        self.emit_events_until("the command catches up", lambda: "has caught up" in command.log(), 0.2)
+        # After a brief pause of its node, a command leaves because of its keepalive, before it can become stale.
+        for name in "first", "second", "third", "fourth":
+            self.slow.rate = None
+            # Without --endpoints, the command discovers the other nodes. It must not know them when it starts.
+            cache = f"XDG_CACHE_HOME={self.cluster.dir / name}"
+            command = self.start(name, [self.slow], cache, LAPSE, "watch", "--progress")
+            eventually("the command watches", lambda: "-- at" in command.log())
+            self.slow.rate = 1000
+            self.emit_events_until("the command moves", lambda: re.search("has caught|reconnected", command.log()), 0.2)
+            if "is stale" in command.log():
+                break
+        self.assertIn("has caught up", command.log())
 
     def test_G7_fresh_the_example_denies_access_on_a_slow_link(self):
         self.cluster.request_active(resource=self.RESOURCE)
