@@ -273,6 +273,7 @@ class SupportedRecordings(Recordings):
                 for recorded, current in ids.items():
                     message = message.replace(recorded.encode(), current.encode())
                 call.send(message)
+                self.await_reported_uses(call, message, unmatched[call])
             elif "end" in step:
                 call.end()
             elif "expect" in step:
@@ -284,6 +285,18 @@ class SupportedRecordings(Recordings):
                     pass
                 self.assertEqual(call.trailers["grpc-status"], step["status"], f"{call.path}: {call.trailers}")
 
+    def receive(self, call, unmatched, expected):
+        message = call.receive()
+        self.assertIsNotNone(message, f"{call.path} completed with {call.trailers} instead of sending {expected}")
+        unmatched.append(self.schema.decode_response(call.path, message))
+
+    def await_reported_uses(self, call, message, unmatched):
+        """The agent's report overlaps the next call of `lapse revoke`, whose recorded response already includes it."""
+        request_type = self.schema.find_method(call.path).input_type.full_name
+        if call.path == SUBSCRIBE and self.schema.decode(request_type, message).HasField("use_batch"):
+            while not any("write_result" in response for response in unmatched):
+                self.receive(call, unmatched, "the result of the report")
+
     def expect_response(self, call, recorded, ids, unmatched):
         """Compares `recorded` with the call's next response of the same kind. `unmatched` keeps the responses of other
         kinds for later steps."""
@@ -294,23 +307,18 @@ class SupportedRecordings(Recordings):
                 return {ids.get(grant_id, grant_id)}
             return response.keys() - {"epoch", "hash"} if call.path == SUBSCRIBE else set()
 
-        def receive():
-            message = call.receive()
-            self.assertIsNotNone(message, f"{call.path} completed with {call.trailers} instead of sending {recorded}")
-            unmatched.append(self.schema.decode_response(call.path, message))
-
         def revision_of(response):
             return int(response.get("progress", {}).get("revision", 0))
 
         # The recorded agent acknowledges the revision of a progress message, so the node must have sent it.
         while call.path == SUBSCRIBE and revision_of(recorded) > max(map(revision_of, unmatched), default=0):
-            receive()
+            self.receive(call, unmatched, recorded)
         if kind_of(recorded) & PERIODIC:
             return
         if "pong" in recorded:  # Its other fields depend on timing.
             recorded["pong"] = {"sequence": recorded["pong"]["sequence"]}
         while (current := next((each for each in unmatched if kind_of(each) == kind_of(recorded)), None)) is None:
-            receive()
+            self.receive(call, unmatched, recorded)
         unmatched.remove(current)
         self.assertEqual(list(find_differences(recorded, current, ids, call.path)), [])
 
