@@ -160,7 +160,8 @@ struct core_subscription {
         uint8_t *name; /* The core allocates the buffer at the first lock. */
         size_t len;    /* 0 starts at the first lock. */
     } last_lock;
-    bool has_more; /* Set by the core: another slice of the same kind follows. */
+    bool has_more;        /* Set by the core: another slice of the same kind follows. */
+    uint32_t slice_bytes; /* Set by the edge: the size at which the slice ends, unless the core's limit is lower. */
 };
 
 /* The state starts zeroed. A call may be resubmitted only with an operation that uses the same member. */

@@ -105,6 +105,11 @@ struct snapshot_slice {
     struct buf message;
 };
 
+static bool is_slice_full(const struct core_call *call)
+{
+    return call->response.len >= SLICE_BYTES_MAX || call->response.len >= call->state.subscription.slice_bytes;
+}
+
 /* Adds a WatchResponse with a snapshot_grant, as field 1 of a list that the edge splits again. */
 static bool add_to_snapshot(void *arg, const struct grant *grant)
 {
@@ -118,7 +123,7 @@ static bool add_to_snapshot(void *arg, const struct grant *grant)
     wire_put_bytes(&writer, 1, buf_slice(&slice->message));
     if (writer.failed)
         page->result = lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
-    return ++page->n < SLICE_GRANTS_MAX && writer.out->len < SLICE_BYTES_MAX && lapse_is_ok(page->result);
+    return ++page->n < SLICE_GRANTS_MAX && !is_slice_full(page->call) && lapse_is_ok(page->result);
 }
 
 void core_subscriptions_scan(struct core_call *call)
@@ -182,8 +187,8 @@ void core_subscriptions_scan_locks(struct core_call *call)
     const struct object *object;
     lapse_result result = lapse_ok();
     uint32_t n_visited = 0;
-    while ((object = find_next_lock(call)) != NULL && call->response.len < SLICE_BYTES_MAX &&
-           n_visited++ < SLICE_LOCKS_MAX && lapse_is_ok(result)) {
+    while ((object = find_next_lock(call)) != NULL && !is_slice_full(call) && n_visited++ < SLICE_LOCKS_MAX &&
+           lapse_is_ok(result)) {
         if (is_in_snapshot(call, object))
             result = add_lock(call, object);
         if (state->last_lock.name == NULL)

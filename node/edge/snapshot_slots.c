@@ -11,6 +11,9 @@
 /* The delivery rate from which a transfer needs no slot: half of the slowest supported link. The number of fast
  * transfers is thus proportional to the capacity of their link, and of this thread. */
 #define FAST_BYTES_PER_SECOND 1000000
+/* The slice and the smallest window of a slow transfer. The slots of all nodes and threads may share one link, so
+ * full slices would keep its queue full, and the link would drop the responses to the pings of waiting points. */
+#define SLOW_SLICE_BYTES (8u * 1024)
 /* A long slot completes most snapshots, so that the first points of a site recover early. */
 #define LONG_SLOT_US 5000000
 /* One slot is short and prefers untested transfers, so that it soon finds a fast one among many slow ones. */
@@ -42,6 +45,7 @@ struct snapshot_transfer {
     int64_t sent_us, probed_us, echoed_us;
     int64_t round_trip_us; /* The shortest delay of an echo. Unlike the kernel's value, it extends past a TCP proxy. */
     struct link_window window;
+    bool is_slow; /* The latest measured rate is below FAST_BYTES_PER_SECOND. */
 };
 
 /* --- Slots -------------------------------------------------------------------------------------------------------- */
@@ -175,13 +179,15 @@ struct snapshot_transfer *snapshot_transfer_open(struct snapshot_slots *slots, u
                                                  int64_t now_us)
 {
     struct snapshot_transfer *transfer = mem_alloc(sizeof *transfer);
-    *transfer = (struct snapshot_transfer){.slots = slots,
-                                           .owner = owner,
-                                           .principal = principal,
-                                           .queue = &slots->untested,
-                                           .sent_us = now_us,
-                                           .echoed_us = now_us - 1,
-                                           .round_trip_us = INT64_MAX};
+    *transfer =
+        (struct snapshot_transfer){.slots = slots,
+                                   .owner = owner,
+                                   .principal = principal,
+                                   .queue = &slots->untested,
+                                   .sent_us = now_us,
+                                   .echoed_us = now_us - 1,
+                                   .round_trip_us = INT64_MAX,
+                                   .window = {.size_bytes = LINK_WINDOW_BYTES_MIN, .min_bytes = SLOW_SLICE_BYTES}};
     /* The first probe measures the round trip. Only a receiver that has echoed it may wait for an occupied slot. */
     snapshot_transfer_flush(transfer);
     set_state(transfer, TRANSFER_WAITING);
@@ -202,6 +208,11 @@ bool snapshot_transfer_may_send(const struct snapshot_transfer *transfer)
 {
     return (transfer->state == TRANSFER_SENDING || transfer->state == TRANSFER_FAST) &&
            link_window_frame_bytes(&transfer->window) > 0;
+}
+
+uint32_t snapshot_transfer_slice_bytes(const struct snapshot_transfer *transfer)
+{
+    return transfer->is_slow ? SLOW_SLICE_BYTES : UINT32_MAX;
 }
 
 bool snapshot_transfer_is_drained(const struct snapshot_transfer *transfer)
@@ -236,6 +247,8 @@ void snapshot_transfer_record_echo(struct snapshot_transfer *transfer, uint32_t 
     transfer->echoed_us = echo_us;
     transfer->round_trip_us = min_i64(transfer->round_trip_us, max_i64(now_us - echo_us, 0));
     const int64_t rate = link_window_record_echo(&transfer->window, echo_us, transfer->round_trip_us, now_us);
+    if (rate >= 0)
+        transfer->is_slow = rate < FAST_BYTES_PER_SECOND;
     if (rate >= FAST_BYTES_PER_SECOND)
         set_state(transfer, TRANSFER_FAST);
     else if ((transfer->state == TRANSFER_FAST && rate >= 0) ||

@@ -53,6 +53,8 @@ void snapshot_transfer_close(struct snapshot_transfer *transfer, int64_t now_us)
 
 /* Returns whether the owner may request another slice. It may send that slice even if the result changes meanwhile. */
 bool snapshot_transfer_may_send(const struct snapshot_transfer *transfer);
+/* Returns the size at which the next slice should end, which is UINT32_MAX unless the receiver is slow. */
+uint32_t snapshot_transfer_slice_bytes(const struct snapshot_transfer *transfer);
 /* Records a slice that was sent. It may be empty. */
 void snapshot_transfer_record_slice(struct snapshot_transfer *transfer, size_t bytes, int64_t now_us);
 /* Sends a probe, unless the latest slice already has one. Call it before waiting, and after the last slice. */

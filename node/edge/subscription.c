@@ -173,6 +173,8 @@ void subscription_echoed(struct subscription *subscription, uint32_t token)
 static void request_slice(struct subscription *subscription)
 {
     if (subscription->transfer == NULL || snapshot_transfer_may_send(subscription->transfer)) {
+        subscription_state(subscription)->slice_bytes =
+            subscription->transfer != NULL ? snapshot_transfer_slice_bytes(subscription->transfer) : UINT32_MAX;
         submit_call(subscription, subscription->scans_locks ? CORE_SCAN_LOCKS : CORE_SCAN);
         return;
     }

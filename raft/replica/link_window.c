@@ -12,7 +12,8 @@
 
 static int64_t get_size(const struct link_window *window)
 {
-    return min_i64(max_i64(window->size_bytes, LINK_WINDOW_BYTES_MIN), LINK_WINDOW_BYTES_MAX);
+    const int64_t min_bytes = window->min_bytes > 0 ? window->min_bytes : LINK_WINDOW_BYTES_MIN;
+    return min_i64(max_i64(window->size_bytes, min_bytes), LINK_WINDOW_BYTES_MAX);
 }
 
 uint32_t link_window_frame_bytes(const struct link_window *window)

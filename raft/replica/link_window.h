@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #define LINK_WINDOW_QUEUE_US 50000
-/* The initial and smallest size. The slowest link of the operating envelope delivers it in 33 ms. */
+/* The default initial and smallest size. The slowest link of the operating envelope delivers it in 33 ms. */
 #define LINK_WINDOW_BYTES_MIN (64 * 1024)
 #define LINK_WINDOW_BYTES_MAX (8 * 1024 * 1024)
 #define LINK_WINDOW_BATCHES 32u
@@ -30,9 +30,10 @@ struct link_window {
     } batches[LINK_WINDOW_BATCHES];
     uint32_t n_batches;
     int64_t used_bytes;
-    int64_t size_bytes; /* The size is LINK_WINDOW_BYTES_MIN if this value is lower. */
+    int64_t size_bytes; /* The size is the minimum if this value is lower. */
     int64_t empty_us;   /* Time at which nothing was last in transit. */
     bool is_draining;   /* The window stays closed until nothing is in transit. */
+    uint32_t min_bytes; /* The smallest size, or 0 for LINK_WINDOW_BYTES_MIN. */
 };
 
 /* Returns the number of bytes that the next frame should have at most, or 0 if the window is closed. */

@@ -16,8 +16,8 @@
 
 struct receiver {
     struct snapshot_transfer *transfer; /* NULL once the snapshot is complete. */
-    int64_t rate, round_trip_us, busy_until_us;
-    uint32_t slices, slices_sent;
+    int64_t rate, round_trip_us, busy_until_us, sent_bytes;
+    uint32_t slices; /* The size of the snapshot, in units of SLICE_BYTES. */
     bool is_frozen, is_paused;
     struct {
         uint32_t token;
@@ -76,7 +76,7 @@ static void step_receiver(struct receiver *receiver)
     while (!receiver->is_frozen && receiver->n_echoes < receiver->n_probes &&
            receiver->probes[receiver->n_echoes % PROBES_MAX].echo_us <= now_us)
         snapshot_transfer_record_echo(transfer, receiver->probes[receiver->n_echoes++ % PROBES_MAX].token, now_us);
-    const bool is_complete = receiver->slices_sent == receiver->slices;
+    const bool is_complete = receiver->sent_bytes >= (int64_t)receiver->slices * SLICE_BYTES;
     if (is_complete && snapshot_transfer_is_drained(transfer)) {
         snapshot_transfer_close(transfer, now_us);
         receiver->transfer = NULL;
@@ -84,9 +84,10 @@ static void step_receiver(struct receiver *receiver)
         snapshot_transfer_flush(transfer);
         receiver->is_paused = true;
     } else if (!receiver->is_paused) {
-        receiver->slices_sent++;
-        receiver->busy_until_us = max_i64(receiver->busy_until_us, now_us) + SLICE_BYTES * 1000000ll / receiver->rate;
-        snapshot_transfer_record_slice(transfer, SLICE_BYTES, now_us);
+        const int64_t bytes = min_i64(SLICE_BYTES, snapshot_transfer_slice_bytes(transfer));
+        receiver->sent_bytes += bytes;
+        receiver->busy_until_us = max_i64(receiver->busy_until_us, now_us) + bytes * 1000000 / receiver->rate;
+        snapshot_transfer_record_slice(transfer, (size_t)bytes, now_us);
     }
 }
 
@@ -130,6 +131,20 @@ Test(snapshot_slots, slow_and_distant_receivers_get_one_more_slot)
     expect_eq(run_for_ms(5000), SNAPSHOT_SLOTS);
 }
 
+Test(snapshot_slots, a_receiver_has_less_data_in_transit_only_while_it_is_slow)
+{
+    struct receiver *receiver = add_receivers(1, 1, (struct receiver){.rate = SLOW, .slices = UINT32_MAX});
+    expect(snapshot_transfer_slice_bytes(receiver->transfer) >= SLICE_BYTES);
+    (void)run_for_ms(1000);
+    for (uint32_t i = 0; i < 1000; i++) {
+        (void)run_for_ms(1);
+        expect((receiver->busy_until_us - now_us) * SLOW / 1000000 <= SLICE_BYTES / 4);
+    }
+    receiver->rate = NEARBY;
+    (void)run_for_ms(100);
+    expect(snapshot_transfer_slice_bytes(receiver->transfer) >= SLICE_BYTES);
+}
+
 Test(snapshot_slots, distant_receivers_with_links_of_their_own_load_in_parallel)
 {
     (void)add_receivers(12, 1, (struct receiver){.rate = 2000000, .round_trip_us = 200000, .slices = 1000});
@@ -151,7 +166,7 @@ Test(snapshot_slots, a_frozen_receiver_loses_its_slot_and_continues_later)
     struct receiver *frozen = add_receivers(20, 1, (struct receiver){.rate = NEARBY, .slices = 5, .is_frozen = true});
     const struct receiver *other = add_receivers(1, 1, (struct receiver){.rate = SLOW, .slices = 5});
     (void)run_for_ms(1000);
-    expect_eq(other->slices_sent, 0);
+    expect_eq(other->sent_bytes, 0);
     (void)run_for_ms(3000);
     expect_eq(count_complete(other, 1), 1);
     for (uint32_t i = 0; i < 20; i++)
