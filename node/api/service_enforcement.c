@@ -340,7 +340,7 @@ void point_not_registered(struct point_stream *stream, const struct lapse_error 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 /* Continues the synchronization of a registered instance. A new instance registers as synchronizing if the point has
- * requested that and the cluster's feature level allows it. */
+ * requested that. */
 static void begin_sync(struct point_stream *stream)
 {
     const struct core_registration *instance = &subscription_state(&stream->subscription)->registration;
@@ -356,7 +356,7 @@ static bool needs_slot(struct subscription *subscription)
     return stream_of(subscription)->sync.state == POINT_SYNC_LOADING;
 }
 
-/* Sets the fields of the registration that depend on the cluster's feature level. */
+/* Sets the fields of the registration that the stream stores. */
 static void complete_registration(const struct point_stream *stream, struct point_write *registration)
 {
     struct command command;
