@@ -120,8 +120,8 @@ static lapse_result reject_open_session(void *grant_id, const void *item, int64_
     if (strcasecmp(session->grant_id, *(const char **)grant_id) != 0)
         return lapse_ok();
     return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED,
-                      "PENDING: %s has not terminated a session of this grant yet: see `lapse sessions`",
-                      session->point);
+                      "PENDING: %s has not terminated a session of grant %s yet: see `lapse sessions`", session->point,
+                      session->grant_id);
 }
 
 int exposures_report_grant(struct cli *cli, const char *grant_id)
@@ -143,7 +143,7 @@ int exposures_report_grant(struct cli *cli, const char *grant_id)
         if (exposure_outcome((enum exposure_kind)list.exposures[i].kind) == OUTCOME_FAILED)
             code = CLI_FAILED;
     if (list.n_exposures > 0) {
-        fputs("lapse: existing sessions of this grant may be open:\n", stderr);
+        fprintf(stderr, "lapse: existing sessions of grant %s may be open:\n", grant_id);
         exposures_print(stderr, list.exposures, list.n_exposures, list.time_ms);
     }
     lapse_exposure_list_free(&list);

@@ -161,8 +161,6 @@ static void check_grant(void *arg, const struct lapse_grant *grant)
 {
     struct progress *progress = arg;
     if (grant->state == LAPSE_STATE_REVOKED) {
-        if (!progress->is_changed && policy_effect_of(progress->policy, grant) == POLICY_STAYS)
-            return;
         if (grant->ended_revision > progress->policy->version && grant->ended_by[0] == '\0')
             json_array_append_new(progress->revoked, json_string(grant->id));
         else if (grant->ended_revision > progress->policy->version)
@@ -189,10 +187,10 @@ static lapse_result read_progress(struct cli *cli, struct progress *progress, st
     if (!lapse_is_ok(result) || find_hold(progress, "policy:", progress->policy->name))
         return result;
     /* The live grants of an unchanged policy matter only if a hold may have postponed their revocation. */
-    const bool needs_live = progress->is_changed || json_object_size(progress->holds) > 0;
-    const struct lapse_filter filter = {.policy = policy_name(progress->policy, name),
-                                        .states = states,
-                                        .n_states = needs_live ? ARRAY_LEN(states) : 1};
+    if (!progress->is_changed && json_object_size(progress->holds) == 0)
+        return result;
+    const struct lapse_filter filter = {
+        .policy = policy_name(progress->policy, name), .states = states, .n_states = ARRAY_LEN(states)};
     return record_source_grants(cli->client, cli->timeout_ms, &filter, check_grant, progress, NULL, error);
 }
 
@@ -211,13 +209,12 @@ static lapse_result wait_for_revocations(struct cli *cli, struct progress *progr
 }
 
 /* Waits for a barrier, and prints it unless it has already succeeded. Returns an exit code. */
-static int await_barrier(struct cli *cli, const struct progress *progress, struct lapse_get_barrier_args args)
+static int await_barrier(struct cli *cli, struct lapse_get_barrier_args args)
 {
     struct lapse_barrier_view view;
     struct lapse_error error;
-    /* The cluster may have discarded the barrier of an earlier command. */
     if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
-        return error.code == LAPSE_NOT_FOUND && !progress->is_changed ? CLI_OK : cli_fail(&error);
+        return cli_fail(&error);
     const int code = outcome_exit_code(&view.barrier) == CLI_OK ? CLI_OK : outcome_of_barrier(cli, view.barrier.id);
     lapse_barrier_view_free(&view);
     return code;
@@ -226,24 +223,38 @@ static int await_barrier(struct cli *cli, const struct progress *progress, struc
 /* Waits for the barriers of the grants that were revoked since the policy's change. Returns an exit code. */
 static int await_barriers(struct cli *cli, const struct progress *progress)
 {
-    const uint64_t version = progress->policy->version;
     int code = CLI_OK, last = CLI_OK;
     for (size_t i = 0; i < json_array_size(progress->revoked) && last != CLI_UNAVAILABLE; i++) {
         const char *grant_id = json_string_value(json_array_get(progress->revoked, i));
-        last = await_barrier(cli, progress, (struct lapse_get_barrier_args){.grant_id = grant_id});
+        last = await_barrier(cli, (struct lapse_get_barrier_args){.grant_id = grant_id});
         code = outcome_worst(code, last);
     }
     if (!progress->has_other_revocations)
         return code;
-    if (progress->is_changed)
-        return outcome_worst(code, side_effects_await_bulk_revocations(cli, version));
-    /* A retry reports the bulk revocation that the change has started, which has the next revision. */
-    return outcome_worst(code, await_barrier(cli, progress, (struct lapse_get_barrier_args){.barrier = version + 1}));
+    return outcome_worst(code, side_effects_await_bulk_revocations(cli, progress->policy->version));
+}
+
+static bool covers_policy(const void *arg, const struct lapse_grant *grant)
+{
+    const struct policy *policy = arg;
+    return grant->ended_revision > policy->version && policy_effect_of(policy, grant) != POLICY_STAYS;
+}
+
+/* Waits for the revocations of the grants that an unchanged policy disallows. Returns an exit code. */
+static int await_earlier_revocations(struct cli *cli, const struct policy *policy)
+{
+    char name[LIMIT_POLICY + 1];
+    struct side_effects effects = {
+        .scope = {.covers_policy = covers_policy, .arg = policy, .policy = policy_name(policy, name)}};
+    return side_effects_await(cli, &effects);
 }
 
 static int report_progress(struct cli *cli, const struct progress *progress)
 {
-    const int code = await_barriers(cli, progress);
+    if (progress->policy == NULL) /* Another command has removed the policy. */
+        return CLI_OK;
+    const int code =
+        progress->is_changed ? await_barriers(cli, progress) : await_earlier_revocations(cli, progress->policy);
     if (progress->hold[0] == '\0' && (progress->n_waiting == 0 || !progress->is_changed))
         return code;
     fflush(cli->out);

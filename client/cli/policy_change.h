@@ -24,7 +24,7 @@ lapse_result policy_files_find_losses(struct cli *cli, const struct policy_files
 void policy_change_print_losses(const struct cli *cli, FILE *out, const json_t *losses);
 
 /* Waits until the cluster has revoked the grants that `policy` disallows, if it has `on_change: end`. If the policy was
- * already applied (`is_changed` is false), it only reports a revocation that awaits an operator's confirmation. Prints
+ * already applied (`is_changed` is false), it reports the earlier revocations and any hold that postpones them. Prints
  * any error, and returns CLI_INCOMPLETE if grants remain active, or else the exit code of their revocations. */
 int policy_change_await(struct cli *cli, const struct policy *policy, bool is_changed);
 

@@ -7,13 +7,15 @@
 #include "client/cli/cli.h"
 #include "client/rpc.h"
 
-/* The roles and eligibility that a command sets. A repeated command revokes nothing, so it reports the grants that were
- * revoked for the loss of these. Each callback returns whether the command concerns a grant; NULL selects none. */
+/* The roles, eligibility or policy that a command sets. A repeated command revokes nothing, so it reports the earlier
+ * revocations. Each callback returns whether the command concerns a revoked grant; NULL selects none. */
 struct side_effects_scope {
     bool (*covers_role)(const void *arg, const struct lapse_grant *grant);
     bool (*covers_eligibility)(const void *arg, const struct lapse_grant *grant);
+    bool (*covers_policy)(const void *arg, const struct lapse_grant *grant);
     const void *arg;
     const char *requester; /* Limits the search to this principal's grants; may be NULL. */
+    const char *policy;    /* Limits the search to this policy's grants; may be NULL. */
 };
 
 /* The committed changes of one command. A zeroed struct has none. */

@@ -5,9 +5,12 @@ import re
 import time
 import unittest
 
-from tests.support.harness import LONG_LEASES, ROOT, Cluster, eventually, principal
+import pytest
+
+from tests.support.harness import FAKETIME, LONG_LEASES, ROOT, Cluster, eventually, principal
 from tests.support.json_conventions import find_violations
 from tests.support.point import Point
+from tests.support.rebooting_cluster import RebootingCluster
 
 ERROR, PENDING, FAILED, NO_MATCH, NOT_ENDED, INCOMPLETE, CONFLICT, BAD_RECORDS = 3, 4, 5, 6, 7, 9, 10, 11
 REASON = "--reason", "test"
@@ -102,8 +105,7 @@ class ExitCodes(unittest.TestCase):
 
     def test_revoking_again_reports_an_absent_point_until_its_exposure_is_resolved(self):
         grants = self.end_grants()
-        self.point.deregister(not_ended=True)
-        eventually("the exposure is open", lambda: self.lapse("exposures"))
+        self.lose_point()
         self.revoke_again(grants, NOT_ENDED)
         self.lapse("exposures", "resolve", "--point", "db", *REASON)
         for grant in grants:
@@ -121,8 +123,7 @@ class ExitCodes(unittest.TestCase):
         write_policy("db/*")
         self.lapse("policy", "apply", path)
         self.open_session("db/old")
-        self.point.deregister(not_ended=True)
-        eventually("the exposure is open", lambda: self.lapse("exposures"))
+        self.lose_point()
         self.lapse("policy", "apply", path)
         write_policy("db/new")
         for command in ["policy", "apply"], ["policy", "apply"], ["apply", *REASON]:
@@ -173,8 +174,7 @@ class ExitCodes(unittest.TestCase):
             self.lapse(*put("dev1", "db/*"))
             with Point(self.cluster, "edge", lease_ms=60000, ends="SESSIONS", locations=["host1"]) as self.point:
                 self.open_session("db/orders")
-                self.point.deregister(not_ended=True)
-                eventually("the exposure is open", lambda: self.lapse("exposures"))
+                self.lose_point()
             self.lapse(*command, code=NOT_ENDED)
             self.lapse(*command, code=code or NOT_ENDED)
             for other in unrelated:
@@ -182,20 +182,67 @@ class ExitCodes(unittest.TestCase):
             self.lapse("exposures", "resolve", "--point", "edge", *REASON)
             self.lapse(*command, code=code)
 
-    def test_applying_roles_again_reports_their_hold_and_its_confirmation(self):
-        users = "dev1", "dev2"
-        for user in users:
+    def policy_command(self, resource, **rule):
+        rule |= {"name": "all", "requesters": ["*"], "resources": [resource]}
+        return self.apply_command("policy", policy="db", on_change="end", rules=[rule])
+
+    def roles_command(self, *users):
+        return self.apply_command("roles", roles=[{"member": principal(user), "roles": ["auditor"]} for user in users])
+
+    def lose_point(self):
+        self.point.deregister(not_ended=True)
+        eventually("the exposure is open", lambda: self.lapse("exposures"))
+
+    def check_hold_and_confirmation(self, apply, hold):
+        for user in "dev1", "dev2":
             request = dict(subject=principal(user), resource="db/orders", actions=["read"], justification="work")
             grant = self.cluster.grants(user, "Request", duration_ms=3600000, **request).grant
             self.cluster.grants("oncall", "Approve", grant_id=grant.id)
-        self.point.deregister(not_ended=True)
-        eventually("the exposure is open", lambda: self.lapse("exposures"))
+        self.lose_point()
         self.lapse("lifecycle", "set", "--movers", 1)
-        apply = self.apply_command("roles", roles=[{"member": principal(user), "roles": ["auditor"]} for user in users])
         for _ in range(2):
             self.lapse(*apply, code=INCOMPLETE)
-        self.lapse("lifecycle", "confirm", "roles", code=NOT_ENDED)
+        self.lapse("lifecycle", "confirm", hold, code=NOT_ENDED)
         self.lapse(*apply, code=NOT_ENDED)
+
+    def test_applying_roles_again_reports_their_hold_and_its_confirmation(self):
+        self.check_hold_and_confirmation(self.roles_command("dev1", "dev2"), "roles")
+
+    def test_applying_a_policy_again_reports_its_hold_and_its_confirmation(self):
+        self.lapse(*self.policy_command("db/*"))
+        self.check_hold_and_confirmation(self.policy_command("db/new"), "policy:db")
+
+    @pytest.mark.no_sanitizer
+    @unittest.skipUnless(FAKETIME, "faketime is not installed")
+    def test_a_repeated_change_reports_an_exposure_that_has_outlived_its_barrier(self):
+        self.cluster = self.enterContext(RebootingCluster(nodes=1, settings=LONG_LEASES))
+        self.lapse(*self.policy_command("db/*"))
+        with Point(self.cluster, "db", lease_ms=60000, ends="SESSIONS", locations=["host1"]) as self.point:
+            _, last = self.open_session("db/old"), self.open_session("db/new")
+            self.lose_point()
+        commands = self.policy_command("db/new"), self.roles_command("dev1")
+        for command in commands:
+            self.lapse(*command, code=NOT_ENDED)
+        self.cluster.reboot("+2h")
+        for _ in range(2):  # Each of these unrelated writes discards expired barriers.
+            self.lapse("cluster", "roles", "set", principal("dev2"), "auditor")
+        self.lapse("barrier", last.id, code=ERROR)
+        codes = [self.cluster.lapse("operator", *command, code=None).returncode for command in commands]
+        self.assertEqual(codes, [NOT_ENDED, NOT_ENDED])
+        self.lapse("exposures", "resolve", "--point", "db", *REASON)
+        eventually("the grants are removed", lambda: not self.lapse("list", "--state", "revoked"))
+        for command in commands:
+            self.lapse(*command)
+
+    def test_a_reason_that_imitates_the_cluster_does_not_fail_an_unrelated_change(self):
+        self.lapse(*self.policy_command("db/*", eligibility="required"))
+        put = "eligibility", "put", "dev1", "--member", principal("dev1"), "--resource", "db/*", "--expires", "+1d"
+        self.lapse(*put, *REASON)
+        grant, _ = self.open_session("db/single"), self.open_session("db/bulk")
+        self.lose_point()
+        for user, selection in ("dev1", [grant.id]), ("operator", ["--resource", "db/bulk"]):
+            self.lapse("revoke", *selection, "--reason", "dev1 is no longer in the office", user=user, code=NOT_ENDED)
+            self.lapse(*put, *REASON)
 
     def test_a_removal_or_logout_fails_if_its_object_is_already_gone(self):
         for command in [
