@@ -114,6 +114,14 @@ stays_down lapse-agent 5 'another process has registered'
 systemctl stop twin
 
 systemctl stop lapsed
+segment=$(find /var/lib/lapse -name '*.segment' | sort | head -n 1)
+cp "$segment" /root/saved
+printf XXXX | dd of="$segment" bs=1 seek=64 conv=notrunc status=none
+start_again lapsed
+stays_down lapsed 65 segment
+cp /root/saved "$segment"
+
+# This case is last, because the node then rejects its snapshot before it reads the Raft log.
 mv /usr/sbin/lapsed /root
 cp /usr/bin/lapsed-next /usr/sbin/lapsed
 systemctl start lapsed
@@ -123,9 +131,5 @@ systemctl stop lapsed
 mv /root/lapsed /usr/sbin
 start_again lapsed
 stays_down lapsed 78 'feature level'
-
-printf XXXX | dd of="$(find /var/lib/lapse -name '*.segment' | sort | head -n 1)" bs=1 seek=64 conv=notrunc status=none
-start_again lapsed
-stays_down lapsed 65 segment
 END
 say "systemd retries exactly the transient errors"
