@@ -4,8 +4,8 @@
 # Installs the packages in DIR (default: build-packages, the output of scripts/package) on a fresh Debian 12, and runs the commands of
 # docs/guides/tutorial-*.md unchanged. Then it upgrades, removes and purges the packages. The machine is a container (see
 # tests/machines/machines.sh). The script requires root and takes several minutes. It first tests the apt repository, and with --repository
-# nothing else. Finally it upgrades a machine from the packages of 0.6.0, which it builds from the Git history, and with --upgrade it does
-# nothing else.
+# nothing else. Finally it upgrades a machine from the packages of the previous release, which it builds from the Git history, and with
+# --upgrade it does nothing else.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
