@@ -195,7 +195,8 @@ restore_cluster() {
   local page=docs/operations/restore.md node id
   say "a majority is lost"
   ! in_plan <<<'./run.sh restore backup' || die "a working cluster was restored"
-  on_machine backup <<<'systemctl start lapse-audit-backup'
+  # The first command may only wait for a run that the timer started before the offboarding.
+  on_machine backup <<<'systemctl start lapse-audit-backup; systemctl start lapse-audit-backup'
   for node in lapse1 lapse3 lapse5; do machine_wipe "$node"; done
   follow plan.md "Restore the cluster" 2
   printed 'subject:user:dev1'
