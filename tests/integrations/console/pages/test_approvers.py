@@ -32,7 +32,11 @@ REASONS = [
     "verify the migration of last week",
 ]
 # Records for each key press the time until the next frame was drawn, and whether that frame showed a change.
+# Requests that start after that frame wait for resumeRequests(), so that the key's CPU time does not include them.
 KEYS = """window.presses = []; window.onPress = () => {};
+const send = fetch;
+let paused = null;
+window.fetch = (...request) => paused ? paused.then(() => send(...request)) : send(...request);
 const look = () => document.querySelector('main').innerHTML + document.activeElement.outerHTML
   + document.querySelector('[type=search]').value
   + document.querySelectorAll(':checked').length;
@@ -40,6 +44,7 @@ let before = look();
 addEventListener('keydown', ({ key, timeStamp }) => key === 'Shift' || requestAnimationFrame(() => setTimeout(() => {
   const ms = performance.now() - timeStamp;
   presses.push({ key, ms, shows: before !== (before = look()) });
+  paused = new Promise(resume => { window.resumeRequests = () => { paused = null; resume(); }; });
   onPress();
 })), true);"""
 
@@ -114,6 +119,7 @@ class Queue(Pages):
                 "const [n, done] = arguments; onPress = () => presses.length > n && done(); onPress()", len(work)
             )
             work.append(oncall.worked_ms() - before)
+            oncall.browser.execute_script("resumeRequests()")
         presses = oncall.browser.execute_script("return presses")
         took = [press["ms"] for press in presses]
         print(
