@@ -279,8 +279,11 @@ class Postgres:
         return self.sql("SELECT pg_postmaster_start_time()")
 
     def backends(self, user):
-        """Returns the backend PIDs of this user's connections, as the server lists them."""
-        return [int(pid) for pid in self.sql(f"SELECT pid FROM pg_stat_activity WHERE usename = '{user}'").split()]
+        """Returns the backend PIDs of this user's connections, as the server lists them. It omits the short connections
+        that a proxy opens as the user for its own queries, because they can occur at any time."""
+        own = "application_name ~ '^lapse proxy: (scan|readiness|rollback|settings)$'"
+        pids = self.sql(f"SELECT pid FROM pg_stat_activity WHERE usename = '{user}' AND NOT {own}")
+        return [int(pid) for pid in pids.split()]
 
 
 class Standby(Postgres):

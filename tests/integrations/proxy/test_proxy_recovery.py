@@ -113,8 +113,9 @@ class RecoveryTest(ProxyCase):
         force = "select set_config(name, 'on', false) from pg_settings where name ~ '^(force|debug)_parallel_[mq]'"
         parallel.ask(force)
         self.run_statement(parallel, "select pg_sleep(10) from orders")
-        eventually("the query has a parallel worker", lambda: len(self.server.backends("orders_read")) == 3)
-        bystanders = sorted(self.server.backends("orders_read"))
+        find_worker = f"select pid from pg_stat_activity where leader_pid = {parallel.pid}"
+        worker = eventually("the query has a parallel worker", lambda: self.server.sql(find_worker))
+        bystanders = sorted((idle.pid, parallel.pid, int(worker)))
 
         # Neither session can change its owner.
         name = self.server.sql("select min(application_name) from pg_stat_activity where application_name ~ 'watchdog'")
