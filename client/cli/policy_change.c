@@ -251,8 +251,6 @@ static int await_earlier_revocations(struct cli *cli, const struct policy *polic
 
 static int report_progress(struct cli *cli, const struct progress *progress)
 {
-    if (progress->policy == NULL) /* Another command has removed the policy. */
-        return CLI_OK;
     const int code =
         progress->is_changed ? await_barriers(cli, progress) : await_earlier_revocations(cli, progress->policy);
     if (progress->hold[0] == '\0' && (progress->n_waiting == 0 || !progress->is_changed))
@@ -280,10 +278,14 @@ int policy_change_await(struct cli *cli, const struct policy *policy, bool is_ch
         return CLI_OK;
     struct progress progress = {.is_changed = is_changed, .holds = json_object(), .revoked = json_array()};
     lapse_result result = policy_fetch(cli, policy_name(policy, name), &progress.policy, &error);
-    if (lapse_is_ok(result) && progress.policy != NULL && progress.policy->revoke_disallowed)
+    if (lapse_is_ok(result) && (progress.policy == NULL || !policy_same(progress.policy, policy)))
+        result = lapse_fail(&error, LAPSE_ABORTED,
+                            "another command has %s policy %s; check `lapse list --policy %s` and `lapse exposures`",
+                            progress.policy == NULL ? "removed" : "replaced", name, name);
+    if (lapse_is_ok(result))
         result = wait_for_revocations(cli, &progress, &error);
     if (!lapse_is_ok(result))
-        fputs("lapse: the policy is applied, but it is unknown whether the grants that it disallows are revoked\n",
+        fputs("lapse: the policy was applied, but it is unknown whether the grants that it disallows are revoked\n",
               stderr);
     const int code = lapse_is_ok(result) ? report_progress(cli, &progress) : cli_fail(&error);
     policy_free(progress.policy);

@@ -25,7 +25,8 @@ void policy_change_print_losses(const struct cli *cli, FILE *out, const json_t *
 
 /* Waits until the cluster has revoked the grants that `policy` disallows, if it has `on_change: end`. If the policy was
  * already applied (`is_changed` is false), it reports the earlier revocations and any hold that postpones them. Prints
- * any error, and returns CLI_INCOMPLETE if grants remain active, or else the exit code of their revocations. */
+ * any error, and returns CLI_INCOMPLETE if grants remain active, CLI_CONFLICT if another command has removed or
+ * replaced the policy, or else the exit code of the revocations. */
 int policy_change_await(struct cli *cli, const struct policy *policy, bool is_changed);
 
 #endif

@@ -13,7 +13,7 @@ from tests.support.point import Point
 
 pytestmark = pytest.mark.no_sanitizer
 
-INCOMPLETE = 9
+INCOMPLETE, CONFLICT = 9, 10
 LOSSES = "lose the right to request"
 
 
@@ -264,6 +264,20 @@ class Revocations(PolicyTest):
             "policy:work",
             self.cluster.output("operator", "apply", self.version("web/*"), "--reason", "a test", code=INCOMPLETE),
         )
+
+    def test_applying_fails_if_another_command_has_removed_or_replaced_the_policy(self):
+        def apply_once(code):
+            """The cluster replays its first response, so later commands come between the change and its check."""
+            command = "policy", "apply", self.version("db/*"), "--request-id", "first"
+            return self.cluster.lapse("operator", *command, code=code).stderr
+
+        apply_once(0)
+        apply_once(0)
+        self.cluster.lapse("operator", "policy", "remove", "work", "--last")
+        self.assertIn("another command has removed policy work", apply_once(CONFLICT))
+        for on_change in "keep", "end":
+            self.apply(self.write("work", rule("all", "*", "web/*"), on_change=on_change))
+            self.assertIn("another command has replaced policy work", apply_once(CONFLICT))
 
     def test_a_revocation_in_the_background_has_the_exit_code_of_its_outcome(self):
         self.apply(self.version("db/*"))
