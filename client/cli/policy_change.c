@@ -16,9 +16,6 @@
 
 #define LOSSES_DISPLAYED 50u
 #define POLL_INTERVAL_MS 50
-/* How long to wait for the cluster to revoke the grants that depend on a group, or to pause that revocation for an
- * operator's confirmation. This command cannot evaluate such grants itself. */
-#define GROUP_EVALUATION_MS 1000
 
 /* --- Requests that are no longer allowed -------------------------------------------------------------------------- */
 
@@ -131,7 +128,6 @@ struct progress {
     char hold[LIMIT_HOLD_NAME + 1];
     /* Number of disallowed grants that are neither revoked nor waiting for an operator's confirmation. */
     uint64_t n_waiting;
-    bool has_group_grants;
     /* A command has revoked a grant since the change. It may be another bulk revocation, whose barrier is still
      * open. */
     bool has_other_revocations;
@@ -165,9 +161,8 @@ static void check_grant(void *arg, const struct lapse_grant *grant)
             json_array_append_new(progress->revoked, json_string(grant->id));
         else if (grant->ended_revision > progress->policy->version)
             progress->has_other_revocations = true;
-    } else if (policy_effect_of(progress->policy, grant) == POLICY_STAYS) {
-        progress->has_group_grants |= grant->basis.group[0] != '\0' || grant->basis.subject_group[0] != '\0';
-    } else if (!find_hold(progress, "by:", slice_str(grant->requester))) {
+    } else if (policy_effect_of(progress->policy, grant) != POLICY_STAYS &&
+               !find_hold(progress, "by:", slice_str(grant->requester))) {
         progress->n_waiting++;
     }
 }
@@ -182,7 +177,6 @@ static lapse_result read_progress(struct cli *cli, struct progress *progress, st
     json_array_clear(progress->revoked);
     progress->hold[0] = '\0';
     progress->n_waiting = 0;
-    progress->has_group_grants = false;
     lapse_result result = cli_list_each(cli, &cli_holds, &args, collect_hold, progress->holds, error);
     if (!lapse_is_ok(result) || find_hold(progress, "policy:", progress->policy->name))
         return result;
@@ -200,9 +194,7 @@ static lapse_result wait_for_revocations(struct cli *cli, struct progress *progr
     for (;;) {
         const int64_t waited_ms = clock_boot_ms() - start_ms;
         const lapse_result result = read_progress(cli, progress, error);
-        const bool may_change =
-            progress->n_waiting > 0 || (progress->has_group_grants && waited_ms < GROUP_EVALUATION_MS);
-        if (!lapse_is_ok(result) || !progress->is_changed || !may_change || waited_ms >= cli->timeout_ms)
+        if (!lapse_is_ok(result) || !progress->is_changed || progress->n_waiting == 0 || waited_ms >= cli->timeout_ms)
             return result;
         (void)usleep(POLL_INTERVAL_MS * 1000);
     }
@@ -277,7 +269,10 @@ int policy_change_await(struct cli *cli, const struct policy *policy, bool is_ch
     if (!policy->revoke_disallowed)
         return CLI_OK;
     struct progress progress = {.is_changed = is_changed, .holds = json_object(), .revoked = json_array()};
-    lapse_result result = policy_fetch(cli, policy_name(policy, name), &progress.policy, &error);
+    /* A hold opens only at the end of the evaluation, and only the cluster can evaluate a user's groups. */
+    lapse_result result = side_effects_await_evaluation(cli, &error);
+    if (lapse_is_ok(result))
+        result = policy_fetch(cli, policy_name(policy, name), &progress.policy, &error);
     if (lapse_is_ok(result) && (progress.policy == NULL || !policy_same(progress.policy, policy)))
         result = lapse_fail(&error, LAPSE_ABORTED,
                             "another command has %s policy %s; check `lapse list --policy %s` and `lapse exposures`",

@@ -61,6 +61,15 @@ static lapse_result await_evaluation(struct cli *cli, struct lapse_hold_list *ho
     }
 }
 
+lapse_result side_effects_await_evaluation(struct cli *cli, struct lapse_error *error)
+{
+    struct lapse_hold_list holds;
+    const lapse_result result = await_evaluation(cli, &holds, error);
+    if (lapse_is_ok(result))
+        lapse_hold_list_free(&holds);
+    return result;
+}
+
 /* A command that has changed nothing is concerned only with the holds of the kinds that it sets. */
 static bool is_relevant_hold(const struct side_effects *effects, const char *name)
 {

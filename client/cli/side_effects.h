@@ -30,6 +30,8 @@ struct side_effects {
 bool side_effects_has_role_as(const struct lapse_grant *grant, struct slice member);
 /* Adds a change, and releases `done`. */
 void side_effects_add(struct side_effects *effects, struct lapse_change *done);
+/* Waits until the cluster has evaluated all grants. Returns DEADLINE_EXCEEDED after the command's timeout. */
+lapse_result side_effects_await_evaluation(struct cli *cli, struct lapse_error *error) LAPSE_MUST_USE;
 /* Waits for the barriers of the changes, and of the revocations that the cluster has made since. Prints the barriers
  * and any error, and returns an exit code. It is CLI_INCOMPLETE if a hold may have postponed revocations, or if the
  * caller may no longer read them. Includes the earlier revocations in `effects->scope`. Releases `effects`. */

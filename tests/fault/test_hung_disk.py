@@ -1,6 +1,7 @@
 """Tests slow disks, and a leader whose disk hangs: writes neither complete nor fail, as with a lost path to network
 storage or a failing SSD."""
 
+import json
 import pathlib
 import signal
 import tempfile
@@ -11,6 +12,7 @@ import pytest
 
 from tests.fault.hostile import Cluster, eventually
 from tests.support.harness import BUILD, LONG_LEASES, grpc, message
+from tests.support.login_cluster import Issuer, LoginCluster, Person
 from tests.support.probe import WithProbes
 
 pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.no_sanitizer, pytest.mark.slow]
@@ -141,3 +143,45 @@ class SlowDisk(WithProbes):
             self.switches[slow.id].unlink()
             old.start()
             eventually("the old leader has returned", old.is_ready)
+
+
+class SlowEvaluation(unittest.TestCase):
+    """A slow disk delays the log entries that evaluate the grants after a policy change."""
+
+    def setUp(self):
+        self.cluster = LoginCluster(settings=LONG_LEASES)
+        self.path, self.slow = self.cluster.dir / "db.yaml", self.cluster.dir / "slow"
+        self.cluster.nodes[0].place = ["env", f"LD_PRELOAD={HUNG_DISK}", f"SLOW_DISK={self.slow}", "SLOW_DISK_MS=1500"]
+        self.enterContext(self.cluster)
+        issuer = self.enterContext(Issuer())
+        self.cluster.apply_issuer(issuer)
+        self.cluster.lapse("operator", "lifecycle", "set", "--movers", 1)
+        self.write_policy("group:dba", "db/*")
+        self.cluster.lapse("operator", "policy", "apply", self.path)
+        for name in "dev1", "dev2":
+            issuer.people[name], issuer.person = {"preferred_username": name, "groups": ["dba"]}, name
+            user = Person(self.cluster, name)
+            user.log_in()
+            flags = "--resource=db/orders", "--action=read", "--duration=1h", "--reason=test", "--output=id"
+            self.cluster.lapse("oncall", "approve", user.lapse("request", *flags).strip())
+        self.slow.touch()
+        self.addCleanup(self.slow.unlink)
+
+    def write_policy(self, requester, resource):
+        """Writes the policy's file, and returns the same policy as a message."""
+        rules = [{"name": "all", "requesters": [requester], "resources": [resource]}]
+        self.path.write_text(json.dumps({"policy": "db", "on_change": "end", "rules": rules}))
+        return dict(name="db", rules=rules, revoke_disallowed=True)
+
+    def check_hold_is_reported(self, result):
+        done = self.cluster.lapse("operator", "policy", "apply", self.path, code=9)
+        self.assertIn(f"db: {result}", done.stdout)
+        self.assertIn("lapse lifecycle show policy:db", done.stderr)
+
+    def test_applying_a_policy_again_reports_a_hold_that_opens_later(self):
+        self.cluster.call("operator", "Policies", "Apply", policy=self.write_policy("group:dba", "web/*"))
+        self.check_hold_is_reported("unchanged")
+
+    def test_changing_the_group_of_a_policy_reports_a_hold_that_opens_later(self):
+        self.write_policy("group:sre", "db/*")
+        self.check_hold_is_reported("changed")
