@@ -41,6 +41,7 @@ static void trace_message(void *arg, char type, struct slice front, uint32_t len
         session_end_for(session, "the client sent a message that could fail while the statement log is unavailable");
         return;
     }
+    session_on_client_message(session, type, front, len);
     pg_trace_client(session->trace, type, front, len, session->slice_began_us);
     statement_lines_reserve(session->lines, type, front);
 }

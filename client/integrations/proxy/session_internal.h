@@ -119,6 +119,7 @@ struct proxy_session {
     bool has_substitutes;             /* The server may not have responded to all substitutes for refused messages. */
     uint32_t n_substitutes;           /* Number of substitutes since the last admitted statement. */
     bool has_savepoint;               /* The open transaction may have a savepoint. */
+    bool may_prepare;                 /* WATCHDOG_MAY_PREPARE has been sent. */
     bool replaces_error;              /* The server's last message is the error of a substitute. */
     int64_t end_at_ms;                /* ENDING: when the next WATCHDOG_TERMINATE is sent. */
 
@@ -162,6 +163,8 @@ void session_serve(struct proxy_session *session);
 /* Both functions relay messages until the time slice is used up, and return the number of bytes consumed. */
 size_t session_relay_requests(struct proxy_session *session, struct slice bytes);
 size_t session_relay_responses(struct proxy_session *session, struct slice bytes);
+/* The pg_frame_cb for each message that is forwarded to the server. `arg` is the session. */
+void session_on_client_message(void *arg, char type, struct slice front, uint32_t len);
 /* Sends `bytes` to `to`, which may be NULL, and stops relaying if that fails. */
 void session_forward(struct proxy_session *session, struct stream *to, struct slice bytes);
 void session_on_client_drained(struct stream *client);

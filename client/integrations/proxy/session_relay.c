@@ -1,5 +1,6 @@
 /* The state OPEN: relays data between client and server, and logs statements. */
 #include <fcntl.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -59,13 +60,32 @@ void session_on_cancelled(struct proxy_session *session)
     session_schedule(session);
 }
 
+static bool contains_prepare_transaction(struct slice sql)
+{
+    static const char command[] = "prepare transaction";
+    const char *text = (const char *)sql.data;
+    for (size_t i = 0; i + strlen(command) <= sql.len; i++)
+        if ((text[i] == 'p' || text[i] == 'P') && strncasecmp(text + i, command, strlen(command)) == 0)
+            return true;
+    return false;
+}
+
+void session_on_client_message(void *arg, char type, struct slice front, uint32_t len)
+{
+    struct proxy_session *session = arg;
+    (void)len;
+    if ((type == 'Q' || type == 'P') && !session->may_prepare && contains_prepare_transaction(front))
+        session->may_prepare = watchdog_send(
+            session->upstream->watchdog, &(struct watchdog_command){.kind = WATCHDOG_MAY_PREPARE, .session = session});
+}
+
 size_t session_relay_requests(struct proxy_session *session, struct slice bytes)
 {
     if (!lapse_guard_session_is_valid(session->access))
         return bytes.len; /* on_terminate_session will deliver the reason. */
     if (session->trace != NULL)
         return session_admit(session, bytes);
-    (void)pg_frames_feed(&session->from_client, bytes, NULL, NULL);
+    (void)pg_frames_feed(&session->from_client, bytes, session_on_client_message, session);
     session_forward(session, session->server, bytes);
     return bytes.len;
 }

@@ -65,6 +65,9 @@ enum watchdog_command_kind {
     WATCHDOG_TERMINATE,
     /* The session's connection has closed, so terminate any remnants. GONE follows, possibly after LOST. */
     WATCHDOG_CHECK_REMNANTS,
+    /* The session has sent a statement that may prepare a transaction. The server can list that transaction long before
+     * it responds, for example while it waits for a synchronous standby. */
+    WATCHDOG_MAY_PREPARE,
     WATCHDOG_CANCEL,        /* Cancel only the running statement. CANCELLED follows. */
     WATCHDOG_MARK_PREPARED, /* The session has prepared a transaction, which would outlive the session. */
     WATCHDOG_SET_DEADLINE,  /* Terminate this session at `until_ms`. */

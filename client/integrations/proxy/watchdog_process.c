@@ -49,6 +49,7 @@ struct backend {
     int pg_server;
     unsigned intents; /* Pending actions, as INTENT_ flags. */
     bool prepared;    /* The backend has prepared at least one transaction. */
+    bool may_prepare; /* See WATCHDOG_MAY_PREPARE. */
     bool began_on_primary;
     bool is_lost_reported;
     bool in_table; /* The backend is also visible in this machine's process table. */
@@ -263,12 +264,12 @@ static void find_new_backends(struct state *state)
     remove_dropped(state);
 }
 
-/* Returns the PIDs of the sessions that are closed or have prepared nothing, as an array that the caller frees. */
+/* Returns the PIDs of the sessions that are closed or prepare nothing, as an array that the caller frees. */
 static char *list_harmless_pids(const struct state *state)
 {
     char *pids = mem_alloc(12 * (size_t)state->n + 4), *end = stpcpy(pids, "{0");
     for (const struct backend *backend = state->backends; backend != ARRAY_END(state->backends, state->n); backend++)
-        if (!backend->prepared || (backend->intents & (INTENT_CLEAN_UP | INTENT_DROP)) != 0)
+        if (!(backend->prepared || backend->may_prepare) || (backend->intents & (INTENT_CLEAN_UP | INTENT_DROP)) != 0)
             end += sprintf(end, ",%d", backend->pid);
     (void)stpcpy(end, "}");
     return pids;
@@ -490,6 +491,7 @@ static unsigned apply_command(struct state *state, const struct watchdog_command
                                        [WATCHDOG_TERMINATE] = INTENT_TERMINATE,
                                        [WATCHDOG_CHECK_REMNANTS] = INTENT_CLEAN_UP,
                                        [WATCHDOG_CANCEL] = INTENT_CANCEL,
+                                       [WATCHDOG_MAY_PREPARE] = 0,
                                        [WATCHDOG_MARK_PREPARED] = 0,
                                        [WATCHDOG_SET_DEADLINE] = 0,
                                        [WATCHDOG_ALLOW] = 0,
@@ -512,6 +514,8 @@ static unsigned apply_command(struct state *state, const struct watchdog_command
     } else {
         backend->intents |= intents[command->kind];
     }
+    if (command->kind == WATCHDOG_MAY_PREPARE)
+        backend->may_prepare = true;
     if (command->kind == WATCHDOG_MARK_PREPARED)
         backend->prepared = true;
     if (command->kind == WATCHDOG_SET_DEADLINE)

@@ -65,7 +65,7 @@ listen = 127.0.0.1:{self.port}
 {f"address = postgresql://localhost:{self.port}" if self.is_advertised else ""}
 [database orders]
 """
-            + "".join(f"{key} = {value}\n" for key, value in lines.items())
+            + "".join(f"{key} = {value}\n" for key, value in lines.items() if value is not None)
         )
         return path
 

@@ -198,6 +198,25 @@ class RecoveryTest(ProxyCase):
         eventually("the session is closed", lambda: re.search(handled, proxy.log()[logged:]))
         self.assertEqual(preparing.ask("commit prepared 'one'"), "")
 
+    def test_G11_a_closing_session_spares_a_prepared_transaction_whose_response_is_late(self):
+        """A lock delays the response, as a slow synchronous standby would."""
+        self.grant("write")
+        blocker = self.enterContext(Session(self.server, "other"))
+        for name, settings in ("logged", {}), ("unlogged", {"statements": None}):
+            proxy = self.start_proxy(name, **settings)
+            closing, preparing = self.connect(proxy, "write"), self.connect(proxy, "write")
+            blocker.ask("select pg_advisory_lock(7)")
+            preparing.ask("begin; update orders set state = 'prepared'")
+            preparing.send(r"Prepare Transaction 'one'\; select pg_advisory_xact_lock(7)")
+            eventually("the transaction is prepared", lambda: self.server.sql("select gid from pg_prepared_xacts"))
+            logged = len(proxy.log())
+            closing.process.stdin.close()
+            handled = "'one' of orders_write|session ended"
+            eventually("the session is closed", lambda: re.search(handled, proxy.log()[logged:]))
+            blocker.ask("select pg_advisory_unlock(7)")
+            self.assertEqual(preparing.ask("commit prepared 'one'"), "")
+            proxy.stop(signal.SIGINT)
+
     def test_G5_a_scan_rolls_back_an_orphaned_prepared_transaction_while_a_sibling_is_connected(self):
         first, sibling = self.start_proxy("crashing"), self.start_proxy("remaining")
         self.grant("read")
