@@ -104,6 +104,8 @@ def prepare_process():
     # Without this option, clang's address sanitizer reads the clock inside malloc. faketime then calls malloc again,
     # and the program hangs at startup.
     os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":allocator_release_to_os_interval_ms=-1"
+    # A test that truncates a mapped file expects SIGBUS, which the sanitizer would turn into exit code 1.
+    os.environ["ASAN_OPTIONS"] += ":handle_sigbus=0"
     # Debian's psql is a Perl wrapper that searches for the real program, which takes twice as long as a short query.
     if postgres_programs():
         os.environ["PATH"] = f"{postgres_programs()}:{os.environ['PATH']}"
