@@ -4,6 +4,7 @@
  *   cc guard_server.c $(pkg-config --cflags --libs lapse libcrypto) -pthread -o guard_server
  *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./guard_server PORT
  */
+#include <arpa/inet.h>
 #include <err.h>
 #include <errno.h>
 #include <lapse_guard.h>
@@ -34,8 +35,13 @@ static struct lapse_guard_session *begin_session(int *client)
     if (recv(*client, line, sizeof line, MSG_WAITALL) != sizeof line)
         return NULL;
     SHA256(line, TOKEN_LENGTH, hash);
+    struct sockaddr_in peer;
+    if (getpeername(*client, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) != 0)
+        return NULL;
+    char address[INET_ADDRSTRLEN];
+    inet_ntop(AF_INET, &peer.sin_addr, address, sizeof address);
     const struct lapse_guard_session_options options = {
-        .query = {.token_sha256 = {hash, sizeof hash}, .resource = "web/feed", .action = "read"},
+        .query = {.token_sha256 = {hash, sizeof hash}, .address = address, .resource = "web/feed", .action = "read"},
         .description = "feed",
         .data = client};
     struct lapse_guard_session *session = NULL;
@@ -71,6 +77,7 @@ int main(int argc, char **argv)
     const struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(argv[1])), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int listener = socket(AF_INET, SOCK_STREAM, 0);
+    setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
     if (bind(listener, (const struct sockaddr *)&address, sizeof address) != 0 || listen(listener, SOMAXCONN) != 0)
         err(1, "cannot listen on port %s", argv[1]);
 
