@@ -294,9 +294,10 @@ static bool leaves_nothing(struct state *state, struct backend *backend, const c
     struct pg_server *own = server_of(state, backend), *current = &state->pg_servers.items[state->pg_servers.current];
     struct lapse_error error;
     const bool is_first_attempt = backend->found_until[0] == '\0';
-    const bool is_demoted = (backend->began_on_primary || backend->prepared) && !is_primary(own);
-    const bool checks_current = (is_demoted || backend->prepared) && current != own &&
-                                pg_server_has_same_origin(own, current) && is_primary(current);
+    const bool was_on_primary = backend->began_on_primary || backend->prepared;
+    const bool is_demoted = was_on_primary && !is_primary(own);
+    const bool checks_current =
+        was_on_primary && current != own && pg_server_has_same_origin(own, current) && is_primary(current);
     if (is_demoted && !checks_current)
         (void)lapse_fail(&error, LAPSE_UNAVAILABLE, "no primary is reachable to check for its prepared transactions");
     else if ((is_demoted || prepared_transactions_roll_back(state->database, own, &transactions, &error)) &&

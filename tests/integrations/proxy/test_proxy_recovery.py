@@ -415,3 +415,27 @@ class RecoveryTest(ProxyCase):
         self.wait_enforced(grant)
         self.assertEqual(new.sql("select gid from pg_prepared_xacts"), "")
         self.assertEqual(bystander.ask("select count(*) from orders where state = 'new'"), "100")
+
+    def test_G5_a_promoted_standby_is_checked_although_the_proxy_has_not_seen_the_transaction(self):
+        """The old primary keeps running. It waits for a synchronous standby, so it never responds to the command."""
+        old = self.server
+        old.configure({"synchronous_standby_names": "absent"})
+        old.enable_tls(self.cluster.pki)
+        new = self.start_standby()
+        servers = f"localhost:{new.port},localhost:{old.port}"
+        proxy = self.start_proxy("promoted", server=servers, ca_file=self.cluster.pki.dir / "ca.pem")
+        grant = self.grant("write")
+        session = self.connect(proxy, "write")
+        eventually("the proxy has scanned its servers", lambda: SCAN_COMPLETE in proxy.log())
+        session.ask("set synchronous_commit = on; begin; update orders set state = 'prepared'")
+        session.send("prepare/**/transaction 'one'")
+        eventually("the transaction is prepared", lambda: old.sql("select gid from pg_prepared_xacts"))
+        position = old.sql("select pg_current_wal_lsn()")
+        eventually("the standby is current", lambda: new.sql(f"select pg_last_wal_replay_lsn() >= '{position}'") == "t")
+        new.promote()
+        self.grant("read")
+        bystander = self.connect(proxy, "read")
+        self.revoked(grant)
+        self.wait_enforced(grant)
+        self.assertEqual([server.sql("select gid from pg_prepared_xacts") for server in (old, new)], ["", ""])
+        self.assertEqual(bystander.ask("select count(*) from orders where state = 'new'"), "100")
