@@ -35,6 +35,8 @@ static int64_t batch_deadline_ms;
 static int64_t scheduled_start_ms; /* 0 if no grant is scheduled. */
 /* When each enforcement point was last outside the envelope, or 0 if it has had a full lease since. */
 static int64_t envelope_exceeded_us[POINTS_MAX];
+/* When each enforcement point lost the node that was sending its snapshot, or 0. */
+static int64_t snapshot_lost_us[POINTS_MAX];
 
 bool availability_has_profile(void)
 {
@@ -201,6 +203,17 @@ void availability_connect_host(const struct host *host)
     }
 }
 
+/* A snapshot cannot continue at another node, so RECOVERY_US starts again for the points that load one from `node`. */
+static void record_lost_snapshots(const struct cluster_node *node)
+{
+    for (uint32_t i = 0; i < world.n_points; i++) {
+        const struct instance *instance = world.points[i].instance;
+        if (instance_has_guard(instance) && instance->guard->staging != NULL &&
+            slice_starts_with(slice_str(instance->guard->endpoint), slice_str(node->host->name)))
+            snapshot_lost_us[i] = sim_now_us();
+    }
+}
+
 /* Kills or freezes a node for as long as users are active. The checks after that require all nodes. */
 static void lose_node(void *unused)
 {
@@ -208,6 +221,7 @@ static void lose_node(void *unused)
     thread_sleep(sim_between(0, (world.active_until_us - sim_now_us()) / 2));
     const bool is_killed = sim_chance(50);
     sim_trace("%s %s", is_killed ? "kills" : "freezes", node->host->name);
+    record_lost_snapshots(node);
     if (is_killed)
         cluster_kill_node(node);
     process_set_paused(node->process, true);
@@ -240,6 +254,8 @@ static void lose_minority(void *unused)
     const bool is_partitioned = sim_chance(35);
     sleep_until_points_run();
     sim_trace("%s %s and %s", is_partitioned ? "partitions" : "stops", pair[0]->host->name, pair[1]->host->name);
+    record_lost_snapshots(pair[0]);
+    record_lost_snapshots(pair[1]);
     partition_pair(pair, is_partitioned);
     for (int i = 0; i < 2 && !is_partitioned; i++) {
         if (sim_chance(25))
@@ -369,7 +385,8 @@ void availability_check(const struct instance *instance)
     if (faults_occurred(ALL_FAULTS, instance->point, sim_now_us(), FOREVER))
         oracle_count(COUNT_AVAILABLE_IN_FAULT);
     if (instance->lease_seen_us == 0) {
-        if (sim_now_us() - instance->started_us > get_recovery_us(instance) && !instance_is_deciding(instance))
+        const int64_t since_us = max_i64(instance->started_us, snapshot_lost_us[instance->point - world.points]);
+        if (sim_now_us() - since_us > get_recovery_us(instance) && !instance_is_deciding(instance))
             oracle_report(AVAILABLE, "%s has not become ready", id);
         else if (availability_has_profile() && history_has_lease_expiry(instance->guard->instance))
             oracle_report(AVAILABLE, "%s was deregistered during its first synchronization", id);
