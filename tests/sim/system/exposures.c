@@ -198,21 +198,29 @@ static bool lists_load_grant(const struct exposure *exposure)
     return false;
 }
 
-/* Returns whether the command may end a use of a grant that the exposure's instance could have used. */
+/* Returns whether the command may end a use of a grant that the exposure's instance could have used. The summary
+ * keeps one period for removed grants, so two of them can enclose the window (docs/design/exposures.md#windows). */
 static bool ends_use_in_window(const struct command_run *command, const struct exposure *exposure)
 {
     if (command->coverage == COVERS_RESOURCE && availability_has_profile() &&
         !is_out_of_scope(command, exposure->scope))
         return true;
+    bool has_removed_before = false, has_removed_after = false;
     for (uint32_t i = 0; i < world.n_grants; i++) {
         const struct known_grant *grant = world.grants[i];
-        if (grant->original->activated_ms != 0 &&
-            (exposure->until_ms == 0 || grant->original->activated_ms <= exposure->until_ms) &&
-            (grant->ended_revision == 0 || grant->ended_revision > exposure->after_revision) &&
-            scope_overlaps(exposure->scope, slice_str(grant->resource)) && may_end_use(command, grant))
+        if (grant->original->activated_ms == 0 || !scope_overlaps(exposure->scope, slice_str(grant->resource)) ||
+            !may_end_use(command, grant))
+            continue;
+        const bool is_before = grant->ended_revision != 0 && grant->ended_revision <= exposure->after_revision;
+        const bool is_after = exposure->until_ms != 0 && grant->original->activated_ms > exposure->until_ms;
+        if (!is_before && !is_after)
             return true;
+        if (grant->ended_us != FOREVER && ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS, grant->ended_us)) {
+            has_removed_before |= is_before;
+            has_removed_after |= is_after;
+        }
     }
-    return false;
+    return has_removed_before && has_removed_after;
 }
 
 static bool is_related(const struct command_run *command, const struct known_exposure *known)
