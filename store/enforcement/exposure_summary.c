@@ -42,9 +42,11 @@ static uint64_t hash_entry(uint64_t key, enum relation relation, struct slice pa
     return XXH3_64bits_withSeed(pattern.data, pattern.len, key + relation);
 }
 
-static uint64_t fingerprint_of(uint64_t hash)
+/* XXH3 can return the same hash for similar short patterns with adjacent seeds, and thus for different relations. From
+ * feature level 4, a fingerprint therefore contains the relation. It is even, whereas those of lower levels are odd. */
+static uint64_t fingerprint_of(uint64_t hash, enum relation relation, uint32_t level)
 {
-    return hash >> 16 | 1;
+    return level < LEVEL_FOURTH ? hash >> 16 | 1 : hash >> 19 << 3 | (uint64_t)relation << 1;
 }
 
 static struct slice format_name(uint32_t number, char name[NAME_LEN + 1])
@@ -87,15 +89,17 @@ static int64_t first_cleanup_ms(const struct store *store, uint32_t number)
     return (store->time_ms / interval_ms + 1) * interval_ms + number % CLEANUP_GROUPS * (interval_ms / CLEANUP_GROUPS);
 }
 
-static void add_entry(struct store *store, uint64_t hash, struct grant_period period)
+static void add_entry(struct store *store, uint64_t key, enum relation relation, struct slice pattern,
+                      struct grant_period period)
 {
     char buf[NAME_LEN + 1];
+    const uint64_t hash = hash_entry(key, relation, pattern);
     const uint32_t number = (uint32_t)(hash % LIMIT_SUMMARY_BUCKETS);
     const struct slice name = format_name(number, buf);
     const struct object *object = store_object(store, OBJECT_EXPOSURE_SUMMARY, name);
     struct bucket bucket;
     read_bucket(object, &bucket);
-    uint64_t fingerprint = fingerprint_of(hash);
+    uint64_t fingerprint = fingerprint_of(hash, relation, store->level);
     uint32_t i = find_entry(&bucket, fingerprint);
     if (i == bucket.n && bucket.n >= LIMIT_SUMMARY_BUCKET_ENTRIES)
         i = find_entry(&bucket, fingerprint = OVERFLOW_FINGERPRINT);
@@ -158,7 +162,7 @@ static uint32_t add_keys(struct store *store, uint32_t first, const struct remov
         if (slot != first || extension_may_have_series(store, slot))
             keys[n++] = series_key(store, slot);
         for (uint32_t i = 0; i < n; i++)
-            add_entry(store, hash_entry(keys[i], access->relation, access->pattern), access->period);
+            add_entry(store, keys[i], access->relation, access->pattern, access->period);
         n_entries += n;
         const uint32_t root = has_roots && !grant_id_is_zero(grant.task_id) ? slot_find(store, grant.task_id) : 0;
         if (root != 0 && root != slot)
@@ -249,23 +253,26 @@ uint32_t summary_add_grant(struct store *store, uint32_t slot)
     struct patterns patterns;
     patterns_begin(&patterns, resource);
     for (struct slice pattern; patterns_next(&patterns, &pattern); n++)
-        add_entry(store, hash_entry(any, RELATION_WITHIN, pattern), period);
+        add_entry(store, any, RELATION_WITHIN, pattern, period);
     if (is_subtree(resource))
-        add_entry(store, hash_entry(any, RELATION_EQUAL, resource), period);
+        add_entry(store, any, RELATION_EQUAL, resource, period);
     return n + add_task_members(store, slot);
 }
 
 /* --- Searching ---------------------------------------------------------------------------------------------------- */
 
-static void visit_entry(const struct store *store, uint64_t hash, summary_period_cb visit, void *arg)
+static void visit_entry(const struct store *store, uint64_t key, enum relation relation, struct slice pattern,
+                        summary_period_cb visit, void *arg)
 {
     char buf[NAME_LEN + 1];
+    const uint64_t hash = hash_entry(key, relation, pattern);
     const struct slice name = format_name((uint32_t)(hash % LIMIT_SUMMARY_BUCKETS), buf);
     struct bucket bucket;
     read_bucket(store_object(store, OBJECT_EXPOSURE_SUMMARY, name), &bucket);
     for (uint32_t i = 0; i < bucket.n; i++) {
         const uint64_t fingerprint = u48_get(bucket.entries[i].fingerprint);
-        if (fingerprint == fingerprint_of(hash) || fingerprint == OVERFLOW_FINGERPRINT)
+        if (fingerprint == fingerprint_of(hash, relation, store->level) ||
+            fingerprint == fingerprint_of(hash, relation, LEVEL_THIRD) || fingerprint == OVERFLOW_FINGERPRINT)
             visit(arg, period_of_entry(&bucket.entries[i]));
     }
 }
@@ -275,12 +282,12 @@ uint32_t summary_visit(const struct store *store, uint64_t key, struct slice pat
 {
     uint32_t n = 1;
     struct patterns patterns;
-    visit_entry(store, hash_entry(key, RELATION_WITHIN, pattern), visit, arg);
+    visit_entry(store, key, RELATION_WITHIN, pattern, visit, arg);
     patterns_begin(&patterns, pattern);
     for (struct slice covering; patterns_next(&patterns, &covering);) {
         if (slice_equal(covering, pattern))
             continue;
-        visit_entry(store, hash_entry(key, RELATION_EQUAL, covering), visit, arg);
+        visit_entry(store, key, RELATION_EQUAL, covering, visit, arg);
         n++;
     }
     return n;

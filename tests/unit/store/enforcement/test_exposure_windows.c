@@ -542,6 +542,26 @@ Test(store_exposure_windows, E7_a_grant_matches_the_window_of_its_removed_extens
     points_finish(store);
 }
 
+/* The summary has the same hash for the resources within db/17 and for the subtree db/27. */
+Test(store_exposure_windows, E3_the_summary_separates_similar_resources_from_level_4_and_keeps_its_older_entries)
+{
+    for (uint32_t level = LEVEL_THIRD; level <= LEVEL_FOURTH; level++) {
+        struct store *store = new_store_at(level);
+        add_point(store, 1, "db/*", TERMINATION_WHILE_RUNNING);
+        add_fillers(store, "db/shop", DAY_MS);
+        activate(store, 1, AGENT, "db/17/x", MINUTE_MS);
+        must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+        outlast_retention(store, MINUTE_MS);
+        expect_eq(fixture_state(store, 1), 0);
+        expect_eq(is_enforced(store, lock_command(LOCK_RESOURCE, "db/27/x")), level == LEVEL_FOURTH);
+        if (level < LEVEL_FOURTH)
+            must_apply(store, fixture_raise_level(LEVEL_FOURTH));
+        expect_not(is_enforced(store, lock_command(LOCK_RESOURCE, "db/17/x")));
+        expect_not(is_enforced(store, offboard_command(AGENT)));
+        points_finish(store);
+    }
+}
+
 Test(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_no_grant)
 {
     struct store *store = new_store();
