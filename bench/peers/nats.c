@@ -173,7 +173,8 @@ static lapse_result read_metric(struct system *system, uint32_t node, const char
     return result;
 }
 
-/* Creates the bucket as a client library does for a history of one. */
+/* Creates the bucket as a client library does for a history of one, and returns whether it exists. The response to a
+ * retry has the creation time, but lacks "did_create". */
 static bool create_bucket(struct peer *nats)
 {
     char body[512], request[1024], response[INFO_SIZE];
@@ -186,8 +187,7 @@ static bool create_bucket(struct peer *nats)
                        n);
     CHECK(len > 0 && (size_t)len < sizeof body);
     snprintf(request, sizeof request, HELLO "PUB $JS.API.STREAM.CREATE." STREAM " answer %d\r\n%s\r\n", len, body);
-    return lapse_is_ok(
-        peer_query(nats->address[0], request, "\"did_create\":true", response, sizeof response, &unused));
+    return lapse_is_ok(peer_query(nats->address[0], request, "\"created\":", response, sizeof response, &unused));
 }
 
 static lapse_result start_nodes(struct peer *nats, struct lapse_error *error)

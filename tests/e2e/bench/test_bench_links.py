@@ -1,12 +1,11 @@
-"""Tests lapse-bench's NATS client with real NATS servers: the measurements, a node failure during a run, and an
-existing server."""
+"""Tests lapse-bench's NATS client with real NATS servers: the measurements, a node failure during a run, and
+existing servers."""
 
 import json
 import os
 import pathlib
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 import time
@@ -14,7 +13,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import BUILD
+from tests.support.harness import BUILD, free_ports
 
 pytestmark = [pytest.mark.suite("peers"), pytest.mark.slow]
 
@@ -92,16 +91,27 @@ class Nats(unittest.TestCase):
         self.assertNotEqual(process.returncode, 0)
         self.assertIn("nats", err)
 
-    def test_an_existing_server_is_measured_and_left_running(self):
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            port = probe.getsockname()[1]
+    def start_server(self, port, *flags):
         program = shutil.which("nats-server", path=os.environ["PATH"] + ":/usr/sbin")
-        server = subprocess.Popen(
-            [program, "-js", "-a", "127.0.0.1", "-p", str(port), "-sd", self.dir / "js"], stderr=subprocess.DEVNULL
-        )
+        command = [program, "-js", "-a", "127.0.0.1", "-p", str(port), "-sd", self.dir / str(port), *flags]
+        server = subprocess.Popen(command, stderr=subprocess.DEVNULL)
         self.addCleanup(server.wait)
         self.addCleanup(server.kill)
+        return server
+
+    def test_an_existing_server_is_measured_and_left_running(self):
+        (port,) = free_ports(1)
+        server = self.start_server(port)
         report = self.measure("revocation", "--endpoints", f"127.0.0.1:{port}")
         self.assertEqual(report["system"]["nodes"], 1)
         self.assertIsNone(server.poll(), "the benchmark terminated a server that it did not start")
+
+    def test_a_cluster_that_already_has_the_bucket_is_measured(self):
+        """The bucket also exists if the benchmark retries its creation after a timeout."""
+        ports, routes = free_ports(3), [f"nats://127.0.0.1:{port}" for port in free_ports(3)]
+        cluster = "--cluster_name", "bench", "--routes", ",".join(routes)
+        for port, route in zip(ports, routes):
+            self.start_server(port, "--name", f"n{port}", "--cluster", route, *cluster)
+        for _ in range(2):
+            report = self.measure("revocation", "--endpoints", ",".join(f"127.0.0.1:{port}" for port in ports))
+            self.assertEqual(report["samples"]["last"]["n"], report["settings"]["writes"])
