@@ -16,15 +16,15 @@ foreach name, is_enabled : features
 endforeach
 
 directories = ['integrations', 'pauses', 'next', 'unit', 'fuzz', 'sim']
-directories += has_core_features ? ['e2e', 'house', 'releases', 'fault', 'ageing'] : []
+directories += has_core_features ? ['e2e', 'repository', 'releases', 'fault', 'ageing'] : []
 directories += has_all_features ? ['chaos'] : []
 foreach directory : directories
   subdir(directory)
 endforeach
 alias_target('quick', quick)
 alias_target('checked', checked)
-test('the core links no integration', python, args: [files('house/check_core_links.py'), meson.project_build_root()],
-  suite: ['quick', 'house'], timeout: 900, depends: [lapsed, lapse_exe, liblapse])
+test('the core links no integration', python, args: [files('repository/check_core_links.py'), meson.project_build_root()],
+  suite: ['quick', 'repository'], timeout: 900, depends: [lapsed, lapse_exe, liblapse])
 
 # Each Python test file is one Meson test, which runs in its own pytest process. Its directory and its markers determine
 # its suites. The list is refreshed whenever the build is configured, which scripts/build and scripts/test always do.
@@ -33,7 +33,7 @@ if has_core_features
   e2e_programs += [lapsed, lapse_exe, liblapse, lapse_bench, lapsed_next, openapi, descriptor_set] + (features['pam'] ? [pam_lapse] : [])
   programs_of_suite += {
     'unit': [json_probe, make_corpus, planted_faults],
-    'house': [machine_pauses],
+    'repository': [machine_pauses],
     'e2e': e2e_programs,
     'peers': e2e_programs,
     'fault': [lapsed, lapse_exe, guard_probe, hung_disk, no_threads, request_grants],

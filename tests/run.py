@@ -34,7 +34,7 @@ import sys
 import time
 
 GUARANTEES = pathlib.Path(__file__).resolve().with_name("guarantees.md")
-RETRYABLE_SUITES = {"e2e", "fault", "house", "peers"}
+RETRYABLE_SUITES = {"e2e", "fault", "repository", "peers"}
 # Matches the output of a failed check of a guarantee, a failed CHECK (base/check.h), a sanitizer, or
 # tests/support/harness.py when a process died of a signal other than SIGKILL and SIGTERM.
 FINAL = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")

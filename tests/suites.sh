@@ -27,7 +27,7 @@ suite sim        --full  'build'       'Deterministic simulation with injected f
 suite e2e        --full  'build npm'   'Real clusters with real clients, proxies and databases'
 suite fault      --full  'build npm'   'Attacks, partitions and failing disks against real clusters'
 suite chaos      --full  'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
-suite house      --full  'build'       'Includes, links, documents and the test runner'
+suite repository --full  'build'       'Includes, links, documents and the test runner'
 suite lint       --full  'npm'         'Formatters and linters for C, Python, shell and JavaScript' scripts/lint
 suite libraft    --all   'tools'       'The simulators with assertions and sanitizers in libraft' tests/analysis/libraft.sh
 suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh

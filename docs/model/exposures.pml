@@ -10,7 +10,7 @@
  * admit the session, even if it is fenced. Any step may be delayed forever, which covers pauses and crashes. The
  * session keeps running in both cases.
  *
- * Each rule can be removed, and tests/house/check_model.py verifies that Spin then finds a violation. To see one:
+ * Each rule can be removed, and tests/repository/check_model.py verifies that Spin then finds a violation. To see one:
  *   spin -DLEFT_OUT=E4_TIME -search docs/model/exposures.pml
  *   spin -DLEFT_OUT=E4_TIME -k exposures.pml.trail -p docs/model/exposures.pml */
 

@@ -7,7 +7,7 @@
  * leases.pml shows that the leader waits for every lease. This model therefore has one node, which always holds a node
  * lease. The node may apply a barrier in every tick. A renewal waits behind the events, so it is delayed by LAG, too.
  *
- * Each rule can be removed, and tests/house/check_model.py verifies that Spin then finds a violation. */
+ * Each rule can be removed, and tests/repository/check_model.py verifies that Spin then finds a violation. */
 
 #define P5_RENEW 1    /* A point gets a renewal even if a barrier is in flight. */
 #define P5_KEEP 2     /* A point keeps its admission while its lag is below a third of its lease. */

@@ -18,7 +18,7 @@
  * The store forgets an ended instance, which may then ask for a second registration. Either the node or the guard may be
  * of release 0.6.0, which has neither P1_ENDED nor P1_CACHE, so each of these rules must suffice alone.
  *
- * Each rule can be removed, and tests/house/check_model.py verifies that Spin then finds a violation. To see one:
+ * Each rule can be removed, and tests/repository/check_model.py verifies that Spin then finds a violation. To see one:
  *   spin -DLEFT_OUT=P3 -search -bfs docs/model/leases.pml
  *   spin -DLEFT_OUT=P3 -k leases.pml.trail -p docs/model/leases.pml */
 

@@ -14,7 +14,7 @@
  * its start, which stands for its snapshot. The model omits the limits on bandwidth and capacity, which only close the
  * second stream.
  *
- * Each rule can be removed, and tests/house/check_model.py verifies that Spin then finds a violation. */
+ * Each rule can be removed, and tests/repository/check_model.py verifies that Spin then finds a violation. */
 
 #define P11_HISTORY 1   /* The second node has the same history as the cache. */
 #define P11_START 2     /* The second stream starts at or below the cache's revision. */

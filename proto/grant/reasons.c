@@ -1,4 +1,4 @@
-/* tests/house/check_errors.py checks that every code has a row here, and tests/e2e/cli/test_messages.py runs the
+/* tests/repository/check_errors.py checks that every code has a row here, and tests/e2e/cli/test_messages.py runs the
  * suggested commands. */
 #include "proto/grant/reasons.h"
 

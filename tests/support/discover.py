@@ -8,7 +8,7 @@ import re
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 # A test belongs to the suite with the name of its top-level directory, except in these directories.
-SUITE_OF_DIRECTORY = {"integrations": "e2e", "pauses": "house", "releases": "e2e"}
+SUITE_OF_DIRECTORY = {"integrations": "e2e", "pauses": "repository", "releases": "e2e"}
 
 
 def read_file_markers(source):

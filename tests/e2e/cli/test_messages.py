@@ -139,7 +139,7 @@ class Messages(unittest.TestCase):
 
     def test_lapsed_has_the_commands_and_flags_that_messages_suggest(self):
         helps = {}
-        lines = run(ROOT / "tests/house/suggested_commands.py", "lapsed").stdout.splitlines()
+        lines = run(ROOT / "tests/repository/suggested_commands.py", "lapsed").stdout.splitlines()
         self.assertGreater(len(lines), 20)
         for line in lines:
             _, kind, *words = line.split("\t")

@@ -2,7 +2,7 @@
 table. The displays are `lapse cluster status`, `lapse cluster check`, the console in Chromium, /readyz and the alerts
 of a real Prometheus. They must report the fault and its culprit, and must clear after the repair.
 
-The alerts have shortened durations. tests/house/test_alerts.py tests the shipped durations with promtool."""
+The alerts have shortened durations. tests/repository/test_alerts.py tests the shipped durations with promtool."""
 
 import contextlib
 import re

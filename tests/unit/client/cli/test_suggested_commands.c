@@ -91,7 +91,7 @@ Test(suggested_commands, the_parser_takes_every_command_that_a_message_suggests)
 {
     char line[1024];
     int n = 0, wrong = 0;
-    snprintf(line, sizeof line, "%s/tests/house/suggested_commands.py", getenv("SOURCE_ROOT"));
+    snprintf(line, sizeof line, "%s/tests/repository/suggested_commands.py", getenv("SOURCE_ROOT"));
     FILE *found = popen(line, "r");
     for (; fgets(line, sizeof line, found) != NULL; n++) {
         const char *fault = fault_of_line(line);

@@ -153,11 +153,11 @@ class MesonSuites(Project):
         )
 
     def test_suites_are_selected_and_skips_are_counted(self):
-        self.declare("e2e default build A", "house default build B", "peers --all build C")
+        self.declare("e2e default build A", "repository default build B", "peers --all build C")
         self.declare_tests(
             ("passes", ["e2e", "no-sanitizer"]),
-            ("skips", ["house"]),
-            ("skips-a-case", ["house"]),
+            ("skips", ["repository"]),
+            ("skips-a-case", ["repository"]),
             ("fails", ["peers"]),
             ("fails", ["e2e", "long"]),
         )
@@ -172,13 +172,13 @@ class MesonSuites(Project):
         self.expect("scripts/test --suite peers", 1, "0 passed, 1 failed, 0 skipped", "FAILED: fails")
 
     def test_an_empty_suite_and_a_test_without_a_suite_fail(self):
-        self.declare("e2e default build A", "house default build B")
+        self.declare("e2e default build A", "repository default build B")
         self.declare_tests(("passes", ["e2e"]), ("fails", ["no-sanitizer"]), ("skips", []))
         self.expect(
             "scripts/test",
             1,
             "1 passed, 2 failed, 0 skipped",
-            "FAILED: house: .* has no tests",
+            "FAILED: repository: .* has no tests",
             "belong to no suite.*fails.*skips",
         )
 
