@@ -4,6 +4,7 @@
 #include "node/shared/call_metrics.h"
 #include "node/shared/limit_metrics.h"
 #include "node/shared/member_metrics.h"
+#include "node/shared/shares.h"
 #include "raft/log/log.h"
 
 _Atomic(int64_t) metrics[METRIC_COUNT];
@@ -55,6 +56,7 @@ lapse_result metrics_render(struct buf *out)
     exposition_histogram(&page, "lapse_log_sync_seconds", "", &log_sync_times, 10);
     member_metrics_write(&page);
     limit_metrics_write(&page);
+    share_metrics_write(&page);
     call_metrics_write(&page);
     exposition_process(&page, LAPSE_VERSION);
     return exposition_end(&page);

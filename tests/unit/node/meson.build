@@ -41,6 +41,7 @@ unit_programs += {
   'shell': [files(
     'config/test_config.c',
     'shared/test_metrics.c',
+    'shared/test_shares.c',
     'test_http.c',
   ), node_dep, version_args],
   # Tests an enforcement point's stream on its edge thread. This program and the following ones replace the core with a fake.
@@ -66,6 +67,7 @@ unit_programs += {
     '../../../node/shared/limit_metrics.c',
     '../../../node/shared/member_metrics.c',
     '../../../node/shared/metrics.c',
+    '../../../node/shared/shares.c',
     'core/test_core_barrier.c',
   ) + store_fixture,
     [proto_dep, replica_dep, threads_dep], '-DLAPSE_VERSION="test"'],
@@ -76,6 +78,7 @@ unit_programs += {
     '../../../node/shared/limit_metrics.c',
     '../../../node/shared/member_metrics.c',
     '../../../node/shared/metrics.c',
+    '../../../node/shared/shares.c',
     '../../../node/shared/renewal_gate.c',
     'core/test_core_point.c',
   ), [proto_dep, replica_dep, threads_dep], '-DLAPSE_VERSION="test"'],
