@@ -123,6 +123,7 @@ store_sources = [
     'operations/command_table.c',
     'operations/command_validate.c',
     'operations/decision.c',
+    'operations/event_estimate.c',
     'operations/known_names.c',
     'operations/limit_usage.c',
     'operations/object_kinds.c',

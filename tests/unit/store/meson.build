@@ -38,6 +38,7 @@ unit_programs += {
     'operations/test_apply_approve.c',
     'operations/test_change_sets.c',
     'operations/test_command.c',
+    'operations/test_event_estimate.c',
     'operations/test_offers.c',
     'operations/test_point_extensions.c',
     'operations/test_presenters.c',
