@@ -21,6 +21,23 @@
 /* Maximum number of calls that wait for a barrier on one node, and of the barriers that the node tracks for these calls
  * (8 KiB each). A further revocation takes effect, but returns PENDING immediately. */
 #define LIMIT_BARRIER_WAITS 8192u
+/* The part of LIMIT_BARRIER_WAITS that only operators may use. */
+#define LIMIT_BARRIER_WAITS_RESERVED 1024u
+/* A write counts against limits.writes-per-second in proportion to the size of its events, but at least with this size.
+ * The default rate then occupies a quarter of a link of 16 Mbit/s. */
+#define LIMIT_WRITE_BYTES 512u
+/* Like LIMIT_WRITE_BYTES, for a write that ends access. Its event also has the approvals, the actor and the reason. */
+#define LIMIT_ENDING_WRITE_BYTES 768u
+/* Least rate at which a principal may end access, and at which enforcement points may write on behalf of a subject. It
+ * applies if limits.writes-per-second is lower. */
+#define LIMIT_WRITES_PER_SECOND_MIN 1000u
+/* Maximum time for which a write waits for its principal's rate. It is below LIMIT_COMMAND_AGE_MS. */
+#define LIMIT_WRITE_WAIT_MS 60000
+/* After a disk's free space has halved, a principal is rejected if its recent events exceed the earlier free space
+ * divided by this number. The margin covers the Raft log, the snapshots and the indexes of the audit database. */
+#define LIMIT_DISK_SHARE 32u
+/* While the disks are full, one principal may use raft.disk-reserve-bytes divided by this number. */
+#define LIMIT_RESERVE_SHARE 16u
 /* Maximum number of connections to the SCIM port that have not sent a request. */
 #define LIMIT_SCIM_CONNECTIONS 256u
 /* Maximum number of concurrent requests of one SCIM client. */

@@ -211,8 +211,7 @@ static struct admission_limits limits_of(const struct config *config)
                                      .calls_per_principal = config->calls_per_principal,
                                      .held_max = LIMIT_PAGES_HELD,
                                      .held_per_principal = LIMIT_PAGES_HELD_PER_PRINCIPAL,
-                                     .requests_per_second = config->requests_per_second,
-                                     .writes_per_second = config->writes_per_second};
+                                     .requests_per_second = config->requests_per_second};
 }
 
 /* Applies a reloaded configuration. The edges also read `config`, but only settings that do not change. */

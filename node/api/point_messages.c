@@ -372,7 +372,8 @@ static void begin_report(struct point_stream *stream, struct point_write *write,
 {
     if (lapse_is_ok(parsed))
         parsed = fill_write(stream, write, command, error);
-    if (lapse_is_ok(parsed) && !write->is_urgent)
+    /* The core charges a use to its subject, so that one user cannot exhaust the request rate of a whole fleet. */
+    if (lapse_is_ok(parsed) && !write->is_urgent && write->kind != POINT_WRITE_USE)
         parsed = count_request(write->stream, error);
     if (!lapse_is_ok(parsed))
         write->outcome = *error;

@@ -215,16 +215,15 @@ static lapse_result prepare_find_offer(const struct unary_request *request, stru
 }
 
 static const struct grpc_method methods[] = {
-    UNARY_METHOD("/lapse.v1.Grants/Request", CORE_WRITE, prepare_request, .is_rate_limited = true),
-    UNARY_METHOD("/lapse.v1.Grants/Approve", CORE_WRITE, prepare_decision, .command = COMMAND_APPROVE,
-                 .is_rate_limited = true),
+    UNARY_METHOD("/lapse.v1.Grants/Request", CORE_WRITE, prepare_request),
+    UNARY_METHOD("/lapse.v1.Grants/Approve", CORE_WRITE, prepare_decision, .command = COMMAND_APPROVE),
     UNARY_METHOD("/lapse.v1.Grants/Deny", CORE_WRITE, prepare_decision, .command = COMMAND_DENY),
     UNARY_METHOD("/lapse.v1.Grants/Cancel", CORE_WRITE, prepare_end, .command = COMMAND_CANCEL),
-    UNARY_METHOD("/lapse.v1.Grants/Use", CORE_WRITE, prepare_use, .is_rate_limited = true),
+    UNARY_METHOD("/lapse.v1.Grants/Use", CORE_WRITE, prepare_use),
     UNARY_METHOD("/lapse.v1.Grants/Complete", CORE_WRITE, prepare_end, .command = COMMAND_COMPLETE),
     UNARY_METHOD("/lapse.v1.Grants/Revoke", CORE_WRITE, prepare_revoke),
     UNARY_METHOD("/lapse.v1.Grants/BulkRevoke", CORE_BULK_REVOKE, prepare_bulk_revoke),
-    UNARY_METHOD("/lapse.v1.Grants/SetToken", CORE_WRITE, prepare_set_token, .is_rate_limited = true),
+    UNARY_METHOD("/lapse.v1.Grants/SetToken", CORE_WRITE, prepare_set_token),
     UNARY_METHOD("/lapse.v1.Grants/Get", CORE_GET, prepare_get),
     UNARY_METHOD("/lapse.v1.Grants/List", CORE_LIST, prepare_list),
     UNARY_METHOD("/lapse.v1.Grants/Check", CORE_CHECK, prepare_check),

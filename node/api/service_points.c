@@ -202,12 +202,11 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Enforcement/ListPoints", CORE_POINTS, prepare_list_points),
     UNARY_METHOD("/lapse.v1.Enforcement/FindPoints", CORE_FIND_POINTS, prepare_find_points),
     UNARY_METHOD("/lapse.v1.Enforcement/ListSessions", CORE_SESSIONS, prepare_list_sessions),
-    UNARY_METHOD("/lapse.v1.Enforcement/EndSession", CORE_END_SESSION, prepare_end_session, .is_rate_limited = true),
+    UNARY_METHOD("/lapse.v1.Enforcement/EndSession", CORE_END_SESSION, prepare_end_session),
     UNARY_METHOD("/lapse.v1.Enforcement/GetBarrier", CORE_BARRIER, prepare_get_barrier),
     UNARY_METHOD("/lapse.v1.Enforcement/ListExposures", CORE_EXPOSURES, prepare_list_exposures),
-    UNARY_METHOD("/lapse.v1.Enforcement/ResolveExposure", CORE_COMMIT, prepare_resolve_exposure,
-                 .is_rate_limited = true),
-    UNARY_METHOD("/lapse.v1.Enforcement/SetCatalog", CORE_COMMIT, prepare_set_catalog, .is_rate_limited = true),
+    UNARY_METHOD("/lapse.v1.Enforcement/ResolveExposure", CORE_COMMIT, prepare_resolve_exposure),
+    UNARY_METHOD("/lapse.v1.Enforcement/SetCatalog", CORE_COMMIT, prepare_set_catalog),
 };
 
 const struct grpc_method *service_points_methods(size_t *n)

@@ -1,14 +1,11 @@
 /* The steps that all unary methods share.
  *
  *   message --> rate and in-flight limits --> normalize, decode, validate --> core_submit --> response --> reply
- *                                                                     \---rate-limit delay---^
  *
- * A caller that requests access faster than its rate limit is delayed rather than refused. A unary_call lives until the
- * client's stream is closed (on_close), and either the core has responded or the pacing timer is closed. */
+ * A unary_call lives until the client's stream is closed (on_close), and the core has responded. */
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/clock.h"
 #include "net/grpc/grpc_detail.h"
 #include "node/api/services.h"
 #include "node/edge/edge_internal.h"
@@ -25,8 +22,6 @@ struct unary_call {
     /* The caller's entry in the admission table. The call counts as in flight until the stream closes. */
     struct admission_entry *entry;
     uint64_t held; /* Bytes reserved for a large response, until this struct is freed. */
-    /* Timer that delays the submission of `core` when the caller exceeds its write rate. Open only during the delay. */
-    uv_timer_t pacing_timer;
 };
 
 lapse_result service_normalize_write(const struct grpc_call *call, struct slice request, struct buf *canonical,
@@ -57,7 +52,6 @@ static void release_call(struct unary_call *call)
 {
     if (call->core != NULL || call->grpc != NULL)
         return;
-    CHECK(!uv_is_active((uv_handle_t *)&call->pacing_timer));
     if (call->held > 0)
         admission_unhold(call->admission, call->entry, call->held);
     free(call);
@@ -95,24 +89,6 @@ static void submit_call(struct unary_call *call, struct edge *edge)
     refuse_call(call, call->core, &error);
 }
 
-static void on_pacing_timer_closed(uv_handle_t *handle)
-{
-    struct unary_call *call = handle->data;
-    if (call->grpc != NULL) {
-        call->core->timeout_ms = edge_timeout_of(call->grpc);
-        submit_call(call, edge_connection_of(call->grpc)->edge);
-        return;
-    }
-    core_call_free(call->core);
-    call->core = NULL;
-    release_call(call);
-}
-
-static void on_pacing_timer(uv_timer_t *pacing_timer)
-{
-    uv_close((uv_handle_t *)pacing_timer, on_pacing_timer_closed);
-}
-
 static void on_core_response(struct core_call *core)
 {
     struct unary_call *call = core->owner;
@@ -120,6 +96,7 @@ static void on_core_response(struct core_call *core)
     edge_log_call(core, &core->error);
     if (call->grpc != NULL) {
         uint64_t bytes = grpc_call_response_size(call->grpc, core->response.len);
+        grpc_call_set_waited(call->grpc, core->write.waited_ms);
         if (core->error.code == LAPSE_OK)
             grpc_call_reply(call->grpc, buf_slice(&core->response));
         else
@@ -178,16 +155,7 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
         return;
     }
     call->core = core;
-    int64_t wait_ms =
-        method->is_rate_limited ? admission_write_delay_ms(call->admission, call->entry, clock_boot_ms()) : 0;
-    grpc_call_set_waited(grpc, wait_ms);
-    if (wait_ms == 0) {
-        submit_call(call, edge);
-        return;
-    }
-    CHECK(uv_timer_init(edge->loop, &call->pacing_timer) == 0 &&
-          uv_timer_start(&call->pacing_timer, on_pacing_timer, (uint64_t)wait_ms, 0) == 0);
-    call->pacing_timer.data = call;
+    submit_call(call, edge);
 }
 
 /* A call counts against the caller's limit of calls in flight only while its stream is open. The core's remaining work
@@ -198,9 +166,7 @@ void unary_on_close(struct grpc_call *grpc)
     struct unary_call *call = grpc_call_data(grpc);
     if (call->entry != NULL)
         admission_end(call->admission, call->entry);
-    if (uv_is_active((uv_handle_t *)&call->pacing_timer))
-        on_pacing_timer(&call->pacing_timer);
-    else if (call->core != NULL)
+    if (call->core != NULL)
         core_call_abandon(call->core);
     call->grpc = NULL;
     release_call(call);

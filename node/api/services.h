@@ -29,7 +29,6 @@ struct unary_method {
     unary_prepare prepare;
     enum command_type command; /* Selects the command or the list, if one `prepare` function serves several methods. */
     enum object_kind list;
-    bool is_rate_limited; /* The method writes without revoking access, so `writes-per-second` limits it. */
     /* The request is normalized like that of a write, although the operation has no `on_written`. Set it for each
      * method that has an effect, or that passes an object to the store's decoders. */
     bool is_strict;

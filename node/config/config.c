@@ -83,7 +83,7 @@ const struct setting settings[] = {
      .help = "Maximum number of calls per second per principal; further calls are rejected"},
     {"limits", "writes-per-second", .fallback = "1000", NUMBER(1, 10000000, writes_per_second), .live = true,
      .help =
-         "Maximum number of grant requests, approvals and uses per second per principal; further writes are delayed"},
+         "Maximum writes per second per principal in the whole cluster, weighted by size; further writes are delayed"},
     {"limits", "lease-ms-max", .fallback = "15000", NUMBER(LIMIT_LEASE_MS_MIN, LIMIT_LEASE_MS_MAX, lease_ms_max),
      .help = "Maximum lease of an enforcement point, which limits how long an unresponsive point can delay a "
              "revocation; longer requested leases are shortened"},

@@ -155,11 +155,18 @@ static void on_event(void *arg, const struct store_event *event)
     if (published->is_paced)
         core_lease_on_paced_event(core, published);
     count_event(core, event);
+    write_size_add_event(&core->writes.applied, event);
     core_barriers_event(core, event);
     core_sessions_event(core, event);
     core_uses_event(core, event);
     lost_points_apply(&core->health.lost_points, event);
     core->events_waiting = true;
+}
+
+static void on_applied(void *core, uint64_t index, const struct command *command, const struct store_outcome *outcome)
+{
+    core_writes_on_applied(core, command, outcome);
+    core_lease_on_applied(core, index, command, outcome);
 }
 
 static void on_store_replaced(void *arg)
@@ -254,7 +261,7 @@ static void on_round_trip(void *arg, int64_t took_us)
 
 static const struct replica_observer replica_observer = {
     .on_event = on_event,
-    .on_applied = core_lease_on_applied,
+    .on_applied = on_applied,
     .on_store_replaced = on_store_replaced,
     .on_leadership = on_leadership,
     .on_members = on_members,
@@ -385,6 +392,7 @@ static void on_due(uv_timer_t *timer)
     struct core *core = timer->data;
     replica_tick(core->replica);
     core_lease_tick(core);
+    core_writes_tick(core);
     core_run_queue_tick(core);
 }
 
@@ -427,7 +435,8 @@ static void on_prepare(uv_prepare_t *prepare)
     flush_iteration(core);
     submit_jobs(core);
     const int64_t due_us[] = {replica_next_due_us(core->replica), core_lease_next_due_us(core),
-                              core_barriers_next_due_us(core), core->endings.due_us, core_run_queue_next_due_us(core)};
+                              core_barriers_next_due_us(core),    core->endings.due_us,
+                              core_run_queue_next_due_us(core),   core_writes_next_due_us(core)};
     int64_t first_us = core->leases_gave ? 0 : INT64_MAX;
     for (size_t i = 0; i < ARRAY_LEN(due_us); i++)
         first_us = due_us[i] < first_us ? due_us[i] : first_us;
@@ -638,6 +647,7 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
     }
     CHECK(uv_prepare_start(&core->prepare, on_prepare) == 0);
     CHECK(uv_check_start(&core->check, on_check) == 0);
+    core_writes_housekeep(core);
     core_housekeeping_start(core);
     *out = core;
     return lapse_ok();
@@ -782,6 +792,7 @@ void core_close(struct core *core, void (*closed)(void *arg), void *arg)
     core->closing = true;
     core_hooks_close(core);
     core_uses_close(core);
+    core_writes_housekeep(core);
     core->closed = closed;
     core->closed_arg = arg;
     metric_set(METRIC_READY, 0);
@@ -800,6 +811,7 @@ void core_free(struct core *core)
     core_audit_free(core);
     core_barriers_free(core);
     core_hooks_free(core);
+    write_shares_free(&core->writes.shares);
     point_states_free(&core->health.points);
     ring_free(core->ring);
     buf_free(&core->encoded_event);

@@ -159,7 +159,7 @@ static bool try_complete(struct core_call *call, const struct barrier_waiters *w
 {
     struct core_wait *wait = &call->state.wait;
     struct barrier barrier;
-    if (atomic_load_explicit(&wait->abandoned, memory_order_relaxed)) {
+    if (atomic_load_explicit(&call->is_abandoned, memory_order_relaxed)) {
         stop_waiting(call);
         core_call_refuse(call, LAPSE_CANCELLED, "the client cancelled the request");
         return true;
@@ -207,6 +207,15 @@ static int64_t compute_subscribe_us(const struct core_wait *wait, int64_t now_us
     return min_i64(now_us + SUBSCRIBE_DELAY_US, wait->until_us - SUBSCRIBE_LEAD_US);
 }
 
+/* Returns whether the call may wait. `waiters` is NULL if its barrier is not tracked yet. */
+static bool has_wait_slot(const struct core_call *call, const struct barrier_waiters *waiters)
+{
+    const struct core_barriers *barriers = call->core->barriers;
+    const uint64_t used = max_u64(barriers->n_waits, waiters == NULL ? HASH_COUNT(barriers->by_id) : 0);
+    return used < LIMIT_BARRIER_WAITS - LIMIT_BARRIER_WAITS_RESERVED ||
+           (used < LIMIT_BARRIER_WAITS && (core_call_roles(call) & ROLE_OPERATOR) != 0);
+}
+
 void core_barrier_wait(struct core_call *call)
 {
     struct core_wait *wait = &call->state.wait;
@@ -222,8 +231,7 @@ void core_barrier_wait(struct core_call *call)
         refuse_to_wait(call);
         return;
     }
-    if (barriers->n_waits >= LIMIT_BARRIER_WAITS ||
-        (waiters == NULL && HASH_COUNT(barriers->by_id) >= LIMIT_BARRIER_WAITS)) {
+    if (!has_wait_slot(call, waiters)) {
         barrier_respond_too_many(call);
         complete_call(call, NULL, NULL);
         return;
@@ -360,12 +368,11 @@ void core_barrier_abandon(struct core_call *call)
     if (call->state.wait.level == lapse_v1_WaitLevel_COMMITTED)
         return;
     struct core_barriers *barriers = call->core->barriers;
-    atomic_store(&call->state.wait.abandoned, true);
     if (!atomic_exchange(&barriers->abandoned_posted, true))
         mailbox_post_response(core_mailbox(call->core), &barriers->abandoned);
 }
 
-/* Handles abandoned calls. One mail covers any number of calls, which are identified by their `abandoned` flags. */
+/* Handles abandoned calls. One mail covers any number of calls, which are identified by `is_abandoned`. */
 static void run_abandoned(struct mail *mail)
 {
     struct core_barriers *barriers = CONTAINER_OF(mail, struct core_barriers, abandoned);
@@ -374,7 +381,7 @@ static void run_abandoned(struct mail *mail)
     atomic_store(&barriers->abandoned_posted, false);
     LIST_FOREACH (waiters, &barriers->all, in_all)
         LIST_FOREACH (call, &waiters->calls, state.wait.in_waiters)
-            if (atomic_load(&call->state.wait.abandoned))
+            if (atomic_load(&call->is_abandoned))
                 mark_changed(barriers, waiters);
 }
 

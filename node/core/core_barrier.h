@@ -45,7 +45,7 @@ void core_barrier_on_change(struct core_call *call, const struct store_outcome *
 void core_barrier_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome);
 /* Starts the wait of a call that one of those functions has handled, or resumes it (CORE_FOLLOW). */
 void core_barrier_wait(struct core_call *call);
-/* Cancels the call's current or future wait. Any thread. */
+/* Cancels the wait of a call whose `is_abandoned` is set. Any thread. */
 void core_barrier_abandon(struct core_call *call);
 
 /* The inputs that change the state of barriers: events, a replaced store, and progress from the leader. */

@@ -1,7 +1,7 @@
 /* The steps that all calls share on the core loop: authorizing the caller, waiting for a quorum, and writing. All other
  * steps are in the operation's row (core_ops.c).
  *
- *   core_call_run --+--> write --> replica_write --> on_write_done --> row.on_written --+
+ *   core_call_run --+--> write --> core_writes.h --> on_write_done --> row.on_written --+
  *                   |--> linearizable: replica_read --> on_read --+                     |--> core_call_respond
  *                   '--> other operations ------------------------+--> row.begin -------+
  *
@@ -31,6 +31,7 @@ void core_call_respond(struct core_call *call)
 
 void core_call_abandon(struct core_call *call)
 {
+    atomic_store(&call->is_abandoned, true);
     if (core_ops[call->op].abandon != NULL)
         core_ops[call->op].abandon(call);
 }
@@ -85,6 +86,7 @@ static void on_write_done(struct replica_write *proposal, const struct store_out
 {
     struct core_call *call = proposal->owner;
     const struct core_op_spec *op = &core_ops[call->op];
+    core_writes_finish(call, outcome);
     core_call_set_outcome(call, outcome);
     if (outcome->error.code != LAPSE_OK) {
         metric_add(METRIC_WRITES_FAILED,
@@ -114,7 +116,7 @@ static struct replica_write *prepare_proposal(struct core_call *call)
     return &write->proposal;
 }
 
-static void begin_write(struct core_call *call)
+void core_call_propose(struct core_call *call)
 {
     metric_add(METRIC_WRITES, 1);
     replica_write_encoded(call->core->replica, prepare_proposal(call), buf_slice(&call->write.command),
@@ -238,7 +240,7 @@ static void on_read(struct replica_read *read, lapse_result result, int64_t time
     else if (has_old_names(call))
         core_call_refuse(call, LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
     else if (may_write(call))
-        begin_write(call);
+        core_writes_submit(call);
     else
         refuse_caller(call);
 }
@@ -278,7 +280,7 @@ void core_call_run(struct mail *mail)
     if ((needs_quorum || has_no_role) && !core_has_quorum(call->core))
         refuse_without_quorum(call);
     else if (writes && may_write(call))
-        begin_write(call);
+        core_writes_submit(call);
     else if (needs_quorum || (has_no_role && has_leader(call)))
         begin_read(call);
     else if (has_no_role)

@@ -8,6 +8,7 @@
 #define LAPSE_NODE_CORE_CORE_CALL_H
 
 #include "node/core/core_ops.h"
+#include "node/core/core_writes.h"
 #include "node/shared/mailbox.h"
 #include "node/shared/paced_queue.h"
 #include "raft/replica/replica.h"
@@ -23,8 +24,10 @@ struct core_write {
     struct grant_id grant; /* The grant that the command concerns, or zero. */
     bool repeated;         /* The call is a retry, and its outcome is the stored outcome of the first attempt. */
     bool is_last_use;      /* The command is the latest change of a grant that is active and has no uses left. */
+    int64_t waited_ms;     /* Time for which the caller's write rate has delayed the command. */
 
     /* Private to the core. */
+    struct write_ticket ticket;
     struct replica_write proposal;
     int64_t begun_us;
 };
@@ -74,6 +77,7 @@ struct core_call {
     int64_t time_ms;
 
     /* Private to the core. */
+    _Atomic(bool) is_abandoned;
     struct replica_read read;
     struct paced_entry queued;
 };
@@ -84,8 +88,8 @@ uint8_t *core_call_alloc(struct core_call *call, size_t len);
 /* Copies a string into memory owned by the call. Returns an empty slice for an empty string. */
 struct slice core_call_keep(struct core_call *call, struct slice string);
 
-/* Marks a submitted, incomplete call as no longer awaited. A call that waits for a barrier completes at once with
- * CANCELLED, and any other call continues. Any thread. */
+/* Marks a submitted, incomplete call as no longer awaited. A call that waits for a barrier or for its write rate
+ * completes with CANCELLED, and any other call continues. Any thread. */
 void core_call_abandon(struct core_call *call);
 
 /* Returns the login key as commands and the store expect it. It is empty if the certificate belongs to no login. */

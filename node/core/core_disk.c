@@ -90,14 +90,14 @@ void core_space_check(struct core *core, bool low)
     char full_nodes[REPLICA_SPACE_SIZE];
     int64_t now_ms = clock_boot_ms();
     replica_set_low_on_space(core->replica, low);
-    bool are_disks_full = replica_short_of_space(core->replica, full_nodes, sizeof full_nodes);
+    core->are_disks_full = replica_short_of_space(core->replica, full_nodes, sizeof full_nodes);
     update_forecast(core, now_ms);
     metric_set(METRIC_LOW_ON_SPACE, low);
-    metric_set(METRIC_DISKS_FULL, are_disks_full);
+    metric_set(METRIC_DISKS_FULL, core->are_disks_full);
     if (has_started(&core->low_ms, low, now_ms))
         log_warn("this node is low on disk space: free some space before other nodes are also affected",
                  LOG_STR("directory", core->config.data_dir), LOG_U64("free_bytes", log_free_bytes(core->log)));
-    if (has_started(&core->disks_full_ms, are_disks_full, now_ms))
+    if (has_started(&core->disks_full_ms, core->are_disks_full, now_ms))
         log_error("new grants are refused until most nodes have free disk space; revocations still work",
                   LOG_STR("reason", full_nodes));
     if (has_cleared(&core->disks_full_ms, now_ms))

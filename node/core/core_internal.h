@@ -130,6 +130,7 @@ struct core {
 
     struct core_memory memory; /* core_memory.c */
     struct core_health health; /* core_health.c */
+    struct core_writes writes; /* core_writes.c */
 
     uint64_t housekeeping_rounds;
     bool events_waiting; /* The ring has grown since the edges were last woken. */
@@ -138,6 +139,7 @@ struct core {
     int64_t low_ms;  /* core_disk.c: when this node's disk was last found full, or 0 if it is not full. */
     /* When the disks of a majority of the nodes were last found full, or 0 if they are not full. */
     int64_t disks_full_ms;
+    bool are_disks_full; /* The result of the latest check, whereas `disks_full_ms` is cleared after a delay. */
     struct disk_forecast disk_forecast;
     int64_t disk_warning_due_ms; /* The forecast is not logged again before this time. */
     struct lapse_error fatal;    /* The fatal error. Its code is LAPSE_OK if there is none. */
@@ -247,6 +249,8 @@ void core_call_set_now(struct core_call *call, int64_t time_ms);
 /* Sets `call->error` to the outcome of the call's write. A write that only the leader may append fails with UNAVAILABLE
  * after a leader change, so that the client retries it. */
 void core_call_set_outcome(struct core_call *call, const struct store_outcome *outcome);
+/* Passes the command of a call that core_writes_submit has admitted to the replica. */
+void core_call_propose(struct core_call *call);
 /* Writes the call's command as `principal`, or as the cluster itself if `principal` is empty. */
 void core_call_write_as(struct core_call *call, struct slice principal);
 

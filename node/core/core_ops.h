@@ -84,7 +84,7 @@ struct core_op_spec {
     void (*on_written)(struct core_call *call, const struct store_outcome *outcome);
     /* Optional. Completes the call when its write has failed with `call->error`. */
     core_step *on_write_failed;
-    /* Optional. Implements core_call_abandon, and runs on the thread of the call's owner. */
+    /* Optional. Called by core_call_abandon, on the thread of the call's owner. */
     core_step *abandon;
     uint32_t roles;     /* If it is not 0, the caller needs one of these roles for `begin`. */
     const char *denial; /* The error message for a caller without those roles. */
@@ -120,7 +120,6 @@ struct core_wait {
     LIST_ENTRY(core_call) in_waiters;
     uint64_t version;      /* Version of the last progress that the client received, or 0. */
     int64_t not_before_us; /* Earliest time of the next progress message. */
-    _Atomic(bool) abandoned;
 };
 
 /* A call's wait for the termination of a session. */

@@ -225,6 +225,7 @@ static void on_housekeeping(uv_timer_t *timer)
     core_directory_housekeep(core);
     core_join_housekeep(core);
     check_quorum(core);
+    core_writes_housekeep(core);
     start_probe(core);
 }
 

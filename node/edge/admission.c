@@ -57,7 +57,7 @@ struct admission_entry {
     uint32_t slot_pool; /* Number of this principal's connections that hold a slot. */
     uint32_t calls;
     uint64_t held_bytes;
-    struct bucket requests, writes;
+    struct bucket requests;
     char principal[];
 };
 
@@ -126,7 +126,6 @@ struct admission_entry *admission_enter(struct admission *admission, const char 
         entry = mem_calloc(1, sizeof *entry + len + 1);
         memcpy(entry->principal, principal, len);
         entry->requests = full_bucket(admission->limits.requests_per_second);
-        entry->writes = full_bucket(admission->limits.writes_per_second);
         HASH_ADD(hh, admission->entries, principal, len, entry);
     }
     entry->connections++;
@@ -229,17 +228,6 @@ lapse_result admission_request(struct admission *admission, struct admission_ent
                             admission->limits.requests_per_second);
     unlock_admission(admission);
     return result;
-}
-
-int64_t admission_write_delay_ms(struct admission *admission, struct admission_entry *entry, int64_t now_ms)
-{
-    uint32_t per_second = admission->limits.writes_per_second;
-    lock_admission(admission);
-    refill_bucket(&entry->writes, per_second, now_ms);
-    entry->writes.tokens -= THOUSANDTHS;
-    int64_t missing = -entry->writes.tokens;
-    unlock_admission(admission);
-    return missing > 0 ? (missing + per_second - 1) / per_second : 0;
 }
 
 lapse_result admission_begin(struct admission *admission, struct admission_entry *entry, struct lapse_error *error)

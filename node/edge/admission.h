@@ -25,8 +25,6 @@ struct admission_limits {
     uint64_t held_max;
     uint64_t held_per_principal;
     uint32_t requests_per_second; /* Per principal. A burst of one second's worth is allowed. */
-    /* Per principal. A burst of one second's worth is allowed, and excess writes are delayed. */
-    uint32_t writes_per_second;
 };
 
 struct admission *admission_new(const struct admission_limits *limits);
@@ -49,9 +47,6 @@ bool admission_has_spare_connections(struct admission *admission, const struct a
 /* Counts one request at `now_ms`, on any monotonic clock. Returns RESOURCE_EXHAUSTED if the rate limit is exceeded. */
 lapse_result admission_request(struct admission *admission, struct admission_entry *entry, int64_t now_ms,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Counts one write that does not revoke access, at `now_ms`. Returns the number of milliseconds by which it must be
- * delayed. admission_begin bounds the number of delayed writes. */
-int64_t admission_write_delay_ms(struct admission *admission, struct admission_entry *entry, int64_t now_ms);
 /* Counts a call in flight. Release it with admission_end. */
 lapse_result admission_begin(struct admission *admission, struct admission_entry *entry,
                              struct lapse_error *error) LAPSE_MUST_USE;

@@ -11,7 +11,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import BUILD, Cluster, eventually, free_ports, principal
+from tests.support.harness import BUILD, LARGE_WRITES, Cluster, eventually, free_ports, principal
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -90,7 +90,10 @@ class DegradedNodes(unittest.TestCase):
         (hidden_port,) = free_ports(1)
         cluster = Cluster(
             places=[("127.0.0.1", ()), ("127.0.0.1", ()), ("127.0.0.1", disk)],
-            settings={"listen-peer": lambda node: f"127.0.0.1:{hidden_port if node.id == FAULTY else node.peer_port}"},
+            settings={
+                **LARGE_WRITES,
+                "listen-peer": lambda node: f"127.0.0.1:{hidden_port if node.id == FAULTY else node.peer_port}",
+            },
         )
         self.healthy, self.faulty = cluster.nodes[0], cluster.nodes[FAULTY - 1]
         self.link = self.enterContext(contextlib.closing(Link(self.faulty.peer_port, hidden_port)))

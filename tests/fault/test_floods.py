@@ -14,7 +14,7 @@ import pytest
 
 from tests.fault import hostile as h
 from tests.fault.hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, messages, principal
-from tests.support.harness import WAIT_TIMEOUT_S, rounds
+from tests.support.harness import LARGE_WRITES, WAIT_TIMEOUT_S, rounds
 
 pytestmark = pytest.mark.slow
 
@@ -76,7 +76,11 @@ class Floods(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(
-            settings={"limits-event-buffer-size": 2000, **({"limits-edge-threads": cls.edges} if cls.edges else {})}
+            settings={
+                **LARGE_WRITES,
+                "limits-event-buffer-size": 2000,
+                **({"limits-edge-threads": cls.edges} if cls.edges else {}),
+            }
         )
         cls.cluster.__enter__()
         cls.node = cls.cluster.leader()

@@ -16,7 +16,7 @@ import uuid
 import pytest
 
 from tests.fault.hostile import Cluster, Raw, eventually, grpc, messages, principal, run
-from tests.support.harness import LAPSED
+from tests.support.harness import LAPSED, LARGE_WRITES
 
 pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.slow]
 
@@ -97,7 +97,7 @@ class Snapshots(unittest.TestCase):
     """Takes a snapshot after every MiB of log, while nodes are paused, are killed and fall behind."""
 
     def test_G1_durable_writes_survive_when_nodes_are_killed_around_snapshots(self):
-        with Cluster(settings={"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB"}) as cluster:
+        with Cluster(settings=LARGE_WRITES | {"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB"}) as cluster:
             with Load(cluster) as load:
                 for round_ in range(3):
                     behind = cluster.followers()[0]
@@ -141,7 +141,7 @@ class Signals(unittest.TestCase):
     def test_SIGTERM_under_load_ends_with_0_and_loses_nothing_and_SIGHUP_changes_nothing(self):
         # Use a longer election timeout, because an overloaded machine may delay a node by several hundred milliseconds.
         # Only a slow reload may then cause an election.
-        with Cluster(settings={"raft-election-timeout-ms": 1500}) as cluster:
+        with Cluster(settings=LARGE_WRITES | {"raft-election-timeout-ms": 1500}) as cluster:
             with Load(cluster) as load:
                 term = cluster.status(cluster.nodes[0]).term
                 for _ in range(300):
@@ -179,7 +179,7 @@ class Descriptors(unittest.TestCase):
     LIMIT = 300
 
     def test_clients_cannot_exhaust_the_descriptors_of_the_log_and_the_peers(self):
-        cluster = Cluster(settings={"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB"})
+        cluster = Cluster(settings=LARGE_WRITES | {"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB"})
         victim = cluster.nodes[0]
 
         def start_limited():
@@ -438,7 +438,8 @@ class MemoryShort(unittest.TestCase):
             return False
 
     def test_G8_a_requester_cannot_exhaust_the_memory_of_a_node(self):
-        with Cluster(places=[("127.0.0.1", ()), ("127.0.0.1", ()), ("127.0.0.1", self.limit_memory())]) as cluster:
+        places = [("127.0.0.1", ()), ("127.0.0.1", ()), ("127.0.0.1", self.limit_memory())]
+        with Cluster(settings=LARGE_WRITES, places=places) as cluster:
             small = cluster.nodes[2]
             keep = cluster.request_active(resource="memory/keep")
             self.assertIn(f"node 3 is running low on memory (it may use {self.MIB} MiB)", self.fill(cluster))

@@ -369,6 +369,8 @@ class Node:
 
 # Allows leases that are too long to expire during a test, even on a busy machine.
 LONG_LEASES = {"limits-lease-ms-max": 60000}
+# Lets one requester write 1,000 of the largest grants per second, for a test that needs much data.
+LARGE_WRITES = {"limits-writes-per-second": 20_000}
 
 
 _issued = {}

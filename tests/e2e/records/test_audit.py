@@ -13,6 +13,7 @@ import pytest
 
 from tests.support.harness import (
     LAPSED,
+    LARGE_WRITES,
     WAIT_TIMEOUT_S,
     Cluster,
     Node,
@@ -165,7 +166,7 @@ class Audit(unittest.TestCase):
             finish(*call)
 
     def test_nodes_that_get_a_snapshot_get_the_records_before_it_from_the_others(self):
-        with Cluster(settings={"raft-snapshot-bytes": "1MiB"}) as cluster:
+        with Cluster(settings=LARGE_WRITES | {"raft-snapshot-bytes": "1MiB"}) as cluster:
             leader, behind = cluster.leader(), cluster.followers()[0]
             missing, n = cluster.status(behind).applied_index + 1, 0
             behind.kill()
@@ -246,7 +247,7 @@ class Audit(unittest.TestCase):
             eventually("the leader reports the dispute", is_reported, pause_s=1)
 
     def test_lost_database_is_rebuilt(self):
-        with Cluster(settings={"raft-snapshot-bytes": "1MiB"}) as cluster:
+        with Cluster(settings=LARGE_WRITES | {"raft-snapshot-bytes": "1MiB"}) as cluster:
             self.fill(cluster, cluster.leader(), 1500, in_flight=32)
             node = cluster.followers()[0]
             eventually("the node has taken a snapshot", lambda: node.metric("lapse_snapshots_taken_total") > 0)

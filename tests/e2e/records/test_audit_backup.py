@@ -11,7 +11,7 @@ import pytest
 
 from tests.support import documents
 from tests.support.audit_segments import read_oldest_revision, start_with_small_segments
-from tests.support.harness import BUILD, LAPSE, LAPSED, Cluster, eventually, grpc, principal, refused, run
+from tests.support.harness import BUILD, LAPSE, LAPSED, LARGE_WRITES, Cluster, eventually, grpc, principal, refused, run
 
 METRIC = "lapse_last_audit_backup_timestamp_seconds"
 SEGMENT_RECORDS = 65536
@@ -186,13 +186,13 @@ class FullDisks(unittest.TestCase):
 
     def setUp(self):
         sizes = {"raft-segment-bytes": "4MiB", "raft-disk-reserve-bytes": "2MiB", "audit-reserve-bytes": "1MiB"}
-        self.cluster = cluster = Cluster(settings=sizes)
+        self.cluster = cluster = Cluster(settings=LARGE_WRITES | sizes)
         self.addCleanup(cluster.__exit__, None, None, None)
         cluster.settings["config"] = self.config = cluster.dir / "lapsed.conf"
         self.config.write_text("")
         for node in cluster.nodes:
             node.dir.mkdir()
-            if run("mount", "-t", "tmpfs", "-o", "size=64m,mode=0700", "tmpfs", node.dir, check=False).returncode:
+            if run("mount", "-t", "tmpfs", "-o", "size=128m,mode=0700", "tmpfs", node.dir, check=False).returncode:
                 self.skipTest("mounting requires root")
             self.addCleanup(run, "umount", "-l", node.dir)
         start_with_small_segments(cluster, 500)
@@ -200,7 +200,7 @@ class FullDisks(unittest.TestCase):
     def fill_disks(self):
         """Writes about 10 MiB of records, and shrinks the file systems until they have no free space."""
         cluster = self.cluster
-        client = cluster.leader().endpoint, *cluster.pki.files("dev1")
+        client = cluster.leader().endpoint, *cluster.pki.files("dev2")
         for prefix, count in ("db/table", 1500), ("ci/job", 4500):
             run(BUILD / "tests/e2e/request-grants", *client, prefix, count, 3600000, "x" * 1000)
         for node in cluster.nodes:

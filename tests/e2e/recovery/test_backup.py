@@ -9,7 +9,18 @@ import threading
 import time
 import unittest
 
-from tests.support.harness import LAPSE, LAPSED, Cluster, eventually, grpc, messages, principal, refused, run
+from tests.support.harness import (
+    LAPSE,
+    LAPSED,
+    LARGE_WRITES,
+    Cluster,
+    eventually,
+    grpc,
+    messages,
+    principal,
+    refused,
+    run,
+)
 
 # Together, these grants are far larger than a pipe's buffer.
 GRANTS_MIN = 300
@@ -66,7 +77,7 @@ class Writers:
 class Backup(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster())
+        cls.cluster = cls.enterClassContext(Cluster(settings=LARGE_WRITES))
         with Writers(cls.cluster) as writers:
             eventually("enough grants", lambda: len(writers.acknowledged) >= GRANTS_MIN)
             cls.taken_under_load(writers)

@@ -13,7 +13,7 @@ from tests.integrations.common.postgres import Postgres, Session
 from tests.support.probe import WithProbes, watch
 
 GRANTS = 1_000_000
-# By default, a node accepts 1,000 writes per second from one principal.
+# By default, a cluster accepts 1,000 writes per second from one principal.
 REQUESTERS = {f"requester{n}": f"user/requester{n}" for n in range(20)}
 REQUEST_GRANTS = BUILD / "tests" / "e2e" / "request-grants"
 DAY_MS = 24 * 3600 * 1000

@@ -2,7 +2,7 @@
  * them occur at once.
  *
  * A series is a list of bursts, each of which uses the objects that the earlier ones have created. It replaces the
- * random workload of a run. Commands enter at the core of a random node, so no rate limit of an edge spreads them.
+ * random workload of a run. Commands enter at the core of a random node, and no rate limit spreads them.
  * Every command must succeed, and every timer must fire. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_BURST_H
 #define LAPSE_TESTS_SIM_SYSTEM_BURST_H

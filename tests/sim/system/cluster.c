@@ -155,10 +155,12 @@ static void draw_config(void)
         config->election_timeout_ms = SLOW_ELECTION_TIMEOUT_MS;
 }
 
-void cluster_create(void)
+void cluster_create(bool limits_writes)
 {
     char members[256] = "";
     draw_config();
+    if (!limits_writes)
+        shared_config.writes_per_second = 10000000;
     cluster.n_nodes = feature_is_enabled(WITH_FIVE_NODES) ? 5 : 3;
     cluster.quorum = cluster.n_nodes / 2 + 1;
     for (uint32_t id = 1; id <= cluster.n_nodes; id++) {

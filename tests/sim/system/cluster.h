@@ -27,8 +27,8 @@ extern struct cluster {
     uint32_t quorum; /* A lower bound of the number of nodes that a commit needs. */
 } cluster;
 
-/* Creates the hosts and data directories, and starts all nodes. */
-void cluster_create(void);
+/* Creates the hosts and data directories, and starts all nodes, with the default write rate or without a limit. */
+void cluster_create(bool limits_writes);
 /* Returns options for connecting to the cluster as `name`, such as "user:dev1". The strings are never freed. */
 struct lapse_client_options cluster_client_options(const char *name);
 /* Returns the client endpoint of a node in the region of `host`, or of the first node. The string is never freed. */

@@ -207,7 +207,8 @@ static void run_bursts(const struct burst_series *series)
 
 static void run_scenario(void *series)
 {
-    cluster_create();
+    /* Bursts and batches stand for the writes of many principals, so no write rate may spread them. */
+    cluster_create(series == NULL && !feature_is_enabled(WITH_LARGE_BATCH) && !feature_is_enabled(WITH_SLOW_CATCH_UP));
     struct lapse_client *operator= cluster_connect(OPERATOR, NULL);
     workload_configure(operator);
     if (availability_has_profile())

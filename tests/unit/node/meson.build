@@ -17,6 +17,7 @@ unit_programs += {
     'core/test_lost_points.c',
     'core/test_point_states.c',
     'core/test_refusals.c',
+    'core/test_write_shares.c',
     'edge/test_admission.c',
     'identity/login/test_oidc_queue.c',
     'identity/login/test_token.c',

@@ -27,6 +27,7 @@ static struct store *store;
 static uv_loop_t loop;
 static int64_t now_us;
 static int follows;
+static uint32_t caller_roles = ROLE_OPERATOR;
 static uint64_t next_grant, next_instance;
 
 int64_t clock_boot_us(void)
@@ -79,6 +80,12 @@ const struct store *core_call_store(const struct core_call *call)
 {
     (void)call;
     return store;
+}
+
+uint32_t core_call_roles(const struct core_call *call)
+{
+    (void)call;
+    return caller_roles;
 }
 
 void core_call_set_now(struct core_call *call, int64_t time_ms)
@@ -704,6 +711,7 @@ Test(core_barrier, a_client_that_disconnects_frees_its_wait)
     bool answered, other;
     struct core_call *call = submit_revoke(outcome, ENFORCED, &answered);
     struct core_call *stays = submit_revoke(outcome, ENFORCED, &other);
+    call->is_abandoned = true;
     core_barrier_abandon(call);
     core_barrier_abandon(call);
     CHECK(uv_run(&loop, UV_RUN_NOWAIT) != 0);
@@ -722,6 +730,7 @@ Test(core_barrier, a_client_that_disconnected_before_the_commit_does_not_wait)
     struct store_outcome outcome = revoke_grant(active_grant());
     bool answered;
     struct core_call *call = new_call(CORE_WRITE, ENFORCED, 1000, &answered);
+    call->is_abandoned = true;
     core_barrier_abandon(call);
     core_barrier_on_mutation(call, &outcome);
     expect(answered);
@@ -744,6 +753,27 @@ Test(core_barrier, beyond_the_limit_a_revocation_takes_effect_and_is_pending_imm
         expect(answered[i]);
         core_call_free(calls[i]);
     }
+}
+
+Test(core_barrier, G8_requesters_cannot_use_the_waits_that_are_reserved_for_operators)
+{
+    static bool answered[LIMIT_BARRIER_WAITS + 1];
+    static struct core_call *calls[LIMIT_BARRIER_WAITS + 1];
+    const struct random_id instance = point("edge-1");
+    const struct store_outcome own = revoke_grant(active_grant()), urgent = revoke_grant(active_grant());
+    caller_roles = ROLE_REQUESTER;
+    for (uint32_t i = 0; i < LIMIT_BARRIER_WAITS; i++) {
+        calls[i] = submit_revoke(own, ENFORCED, &answered[i]);
+        expect_eq(answered[i], i >= LIMIT_BARRIER_WAITS - LIMIT_BARRIER_WAITS_RESERVED);
+    }
+    caller_roles = ROLE_OPERATOR;
+    calls[LIMIT_BARRIER_WAITS] = submit_revoke(urgent, ENFORCED, &answered[LIMIT_BARRIER_WAITS]);
+    record_receipt(urgent.revision, instance, RECEIPT_ENFORCED);
+    advance_time(1000);
+    expect(answered[LIMIT_BARRIER_WAITS]);
+    expect_eq(calls[LIMIT_BARRIER_WAITS]->error.code, LAPSE_OK);
+    for (uint32_t i = 0; i <= LIMIT_BARRIER_WAITS; i++)
+        core_call_free(calls[i]);
 }
 
 Test(core_barrier, past_the_stores_limit_a_barrier_is_pending_immediately)

@@ -9,8 +9,7 @@ static const struct admission_limits limits = {.connections_max = 800,
                                                .calls_per_principal = 2,
                                                .held_max = 150,
                                                .held_per_principal = 100,
-                                               .requests_per_second = 10,
-                                               .writes_per_second = 10};
+                                               .requests_per_second = 10};
 
 /* Makes up to `n` connections as `principal`, and returns how many were admitted. */
 static uint32_t fill_slots(struct admission *admission, const char *principal, enum slot_kind kind, uint32_t n)
@@ -115,22 +114,6 @@ Test(admission, G8_bounded_requests_per_second_with_a_burst_of_one_second)
         expect(lapse_is_ok(admission_request(admission, entry, 60000, &error)));
     expect_eq(admission_request(admission, entry, 60000, &error).code, LAPSE_RESOURCE_EXHAUSTED, "not saved up");
     admission_leave(admission, entry);
-    admission_free(admission);
-}
-
-Test(admission, G8_bounded_writes_of_one_principal_are_queued)
-{
-    struct admission *admission = admission_new(&limits);
-    struct admission_entry *entry = admission_enter(admission, "p"), *other = admission_enter(admission, "q");
-    for (int i = 0; i < 10; i++)
-        expect_eq(admission_write_delay_ms(admission, entry, 5000), 0, "a second's worth goes at once");
-    expect_eq(admission_write_delay_ms(admission, entry, 5000), 100);
-    expect_eq(admission_write_delay_ms(admission, entry, 5000), 200, "the writes are queued in order");
-    expect_eq(admission_write_delay_ms(admission, entry, 5100), 200, "a later write waits equally long");
-    expect_eq(admission_write_delay_ms(admission, other, 5100), 0, "others are not concerned");
-    expect_eq(admission_write_delay_ms(admission, entry, 60000), 0);
-    admission_leave(admission, entry);
-    admission_leave(admission, other);
     admission_free(admission);
 }
 

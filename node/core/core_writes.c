@@ -1,0 +1,253 @@
+#include "node/core/core_writes.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "node/core/core_internal.h"
+#include "node/shared/shares.h"
+#include "store/event_estimate.h"
+
+/* A waiting write fails this long before its deadline, so that its caller receives the reason. */
+#define DEADLINE_MARGIN_MS 300
+
+/* The calls that wait for one rate, in order of arrival. An empty queue is freed. limits.calls-per-principal bounds its
+ * length. */
+struct write_queue {
+    UT_hash_handle hh;
+    const struct write_rate *rate; /* The key in the hash table. */
+    TAILQ_HEAD(, core_call) calls;
+};
+
+/* --- Admission ---------------------------------------------------------------------------------------------------- */
+
+static int64_t ready_us(const struct core_call *call)
+{
+    return write_shares_ready_us(&call->core->writes.shares, call->write.ticket.account, call->write.ticket.kind);
+}
+
+static void release_account(struct write_ticket *ticket)
+{
+    CHECK(ticket->account->n_references > 0);
+    ticket->account->n_references--;
+    ticket->account = NULL;
+}
+
+/* Completes a call that was not proposed, with the error that it already has. */
+static void fail_call(struct core_call *call)
+{
+    release_account(&call->write.ticket);
+    core_call_respond(call);
+}
+
+static void set_rate_error(struct core_call *call)
+{
+    const struct write_ticket *ticket = &call->write.ticket;
+    (void)share_reject(&call->error, SHARE_WRITES, ticket->account->principal,
+                       "%s may cause %u such writes per second, or fewer large ones (limits.writes-per-second); "
+                       "retry at a lower rate",
+                       ticket->kind == WRITE_DELEGATED ? "each subject" : "it",
+                       write_shares_per_second(&call->core->writes.shares, ticket->kind));
+}
+
+/* Returns whether the payer's share of the disk allows the write. Otherwise sets the call's error. */
+static bool check_disk_share(struct core_call *call)
+{
+    const struct write_ticket *ticket = &call->write.ticket;
+    if (write_shares_has_disk_space(&call->core->writes.shares, ticket->account, ticket->kind) ||
+        (ticket->kind != WRITE_DELEGATED && (core_call_roles(call) & (ROLE_OPERATOR | ROLE_ENFORCER)) != 0))
+        return true;
+    (void)share_reject(&call->error, SHARE_DISK, ticket->account->principal, "%s",
+                       ticket->kind == WRITE_ENDING
+                           ? "the disks are full, so a retry fails until space is freed; ask an operator to revoke "
+                             "the access"
+                           : "this node's free space has recently halved, so a retry can fail for days; ask an "
+                             "operator to free disk space");
+    return false;
+}
+
+/* A short command can emit large events, and is charged only when it is applied, so an estimate is reserved. */
+static void reserve_and_propose(struct core_call *call, const struct command *command)
+{
+    struct write_ticket *ticket = &call->write.ticket;
+    ticket->estimate_bytes =
+        max_u64(call->write.command.len, store_estimate_event_bytes(core_call_store(call), command));
+    write_account_reserve(ticket->account, ticket->kind, ticket->estimate_bytes);
+    core_call_propose(call);
+}
+
+void core_writes_submit(struct core_call *call)
+{
+    struct core_writes *writes = &call->core->writes;
+    struct write_ticket *ticket = &call->write.ticket;
+    struct write_payer payer = {WRITE_EXEMPT};
+    struct command command;
+    /* The replica rejects a malformed command, and all commands once it has stopped. */
+    if (!core_ops[call->op].is_internal && !call->core->closing &&
+        lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)))
+        payer = write_find_payer(core_call_store(call), &command, core_call_roles(call));
+    if (payer.kind == WRITE_EXEMPT) {
+        core_call_propose(call);
+        return;
+    }
+    *ticket = (struct write_ticket){.account = write_shares_get_account(&writes->shares, payer.principal),
+                                    .kind = payer.kind,
+                                    .queued_us = clock_boot_us()};
+    ticket->account->n_references++;
+
+    const struct write_rate *rate = &ticket->account->rates[ticket->kind];
+    struct write_queue *queue;
+    HASH_FIND_PTR(writes->queues, &rate, queue);
+    if (!check_disk_share(call)) {
+        fail_call(call);
+    } else if (queue == NULL && ready_us(call) <= ticket->queued_us) {
+        reserve_and_propose(call, &command);
+    } else if (ticket->kind == WRITE_DELEGATED) {
+        set_rate_error(call);
+        fail_call(call);
+    } else {
+        if (queue == NULL) {
+            queue = mem_calloc(1, sizeof *queue);
+            queue->rate = rate;
+            TAILQ_INIT(&queue->calls);
+            HASH_ADD_PTR(writes->queues, rate, queue);
+        }
+        TAILQ_INSERT_TAIL(&queue->calls, call, write.ticket.in_queue);
+    }
+}
+
+/* --- Waiting writes ----------------------------------------------------------------------------------------------- */
+
+/* Returns whether a waiting write may still be proposed. Otherwise sets the call's error. */
+static bool check_waiting_call(struct core_call *call, int64_t now_us)
+{
+    const int64_t timeout_ms =
+        call->open_ended ? INT64_MAX : call->timeout_ms - min_i64(call->timeout_ms / 2, DEADLINE_MARGIN_MS);
+    call->write.waited_ms = (now_us - call->write.ticket.queued_us + 999) / 1000;
+    if (atomic_load_explicit(&call->is_abandoned, memory_order_relaxed))
+        (void)lapse_fail(&call->error, LAPSE_CANCELLED, "the client cancelled the request");
+    else if (call->core->closing)
+        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
+    else if (!core_has_quorum(call->core))
+        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node has no quorum: use another node");
+    else if (call->write.waited_ms >= min_i64(timeout_ms, LIMIT_WRITE_WAIT_MS))
+        set_rate_error(call);
+    else
+        return check_disk_share(call);
+    return false;
+}
+
+static void resume_call(struct core_call *call)
+{
+    struct command command;
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
+    if (!call->open_ended)
+        call->timeout_ms -= call->write.waited_ms;
+    reserve_and_propose(call, &command);
+}
+
+static void free_queue_if_empty(struct core_writes *writes, struct write_queue *queue)
+{
+    if (!TAILQ_EMPTY(&queue->calls))
+        return;
+    HASH_DEL(writes->queues, queue);
+    free(queue);
+}
+
+void core_writes_tick(struct core *core)
+{
+    struct write_queue *queue, *next;
+    struct core_call *call;
+    HASH_ITER (hh, core->writes.queues, queue, next) {
+        const int64_t now_us = clock_boot_us();
+        while ((call = TAILQ_FIRST(&queue->calls)) != NULL && ready_us(call) <= now_us) {
+            TAILQ_REMOVE(&queue->calls, call, write.ticket.in_queue);
+            if (check_waiting_call(call, now_us))
+                resume_call(call);
+            else
+                fail_call(call);
+        }
+        free_queue_if_empty(&core->writes, queue);
+    }
+}
+
+int64_t core_writes_next_due_us(const struct core *core)
+{
+    int64_t due_us = INT64_MAX;
+    for (const struct write_queue *queue = core->writes.queues; queue != NULL; queue = queue->hh.next)
+        due_us = min_i64(due_us, ready_us(TAILQ_FIRST(&queue->calls)));
+    return due_us;
+}
+
+void core_writes_housekeep(struct core *core)
+{
+    const int64_t now_us = clock_boot_us();
+    const struct write_capacity capacity = {.writes_per_second = core->config.writes_per_second,
+                                            .reserve_bytes = core->config.disk_reserve_bytes,
+                                            .free_bytes = log_free_bytes(core->log),
+                                            .are_disks_full = core->are_disks_full};
+    struct write_queue *queue, *next_queue;
+    write_shares_update(&core->writes.shares, &capacity, now_us);
+    HASH_ITER (hh, core->writes.queues, queue, next_queue) {
+        for (struct core_call *next, *call = TAILQ_FIRST(&queue->calls); call != NULL; call = next) {
+            next = TAILQ_NEXT(call, write.ticket.in_queue);
+            if (check_waiting_call(call, now_us))
+                continue;
+            TAILQ_REMOVE(&queue->calls, call, write.ticket.in_queue);
+            fail_call(call);
+        }
+        free_queue_if_empty(&core->writes, queue);
+    }
+}
+
+/* --- Charges ------------------------------------------------------------------------------------------------------ */
+
+void core_writes_finish(struct core_call *call, const struct store_outcome *outcome)
+{
+    struct write_ticket *ticket = &call->write.ticket;
+    if (ticket->account == NULL)
+        return;
+    write_account_release(ticket->account, ticket->kind, ticket->estimate_bytes);
+    /* A write that has timed out may still be applied, so short deadlines must not release the estimate. A rejected
+     * write usually stays out of the log, but has been evaluated twice. */
+    if (outcome->error.code != LAPSE_OK) {
+        const struct write_size size = {.link_bytes =
+                                            outcome->error.code == LAPSE_UNKNOWN ? ticket->estimate_bytes : 0};
+        write_shares_charge(&call->core->writes.shares, ticket->account, ticket->kind, &size, clock_boot_us());
+    }
+    release_account(ticket);
+}
+
+static uint64_t measure_command(const struct command *command)
+{
+    struct buf encoded;
+    buf_init(&encoded, LIMIT_COMMAND_BYTES);
+    const uint64_t bytes = lapse_is_ok(command_encode(command, &encoded)) ? encoded.len : LIMIT_COMMAND_BYTES;
+    buf_free(&encoded);
+    return bytes;
+}
+
+void core_writes_on_applied(struct core *core, const struct command *command, const struct store_outcome *outcome)
+{
+    struct write_shares *shares = &core->writes.shares;
+    struct write_size size = core->writes.applied;
+    core->writes.applied = (struct write_size){0};
+    if (command->principal.len == 0 || !core->has_served)
+        return;
+    const struct store *store = replica_store(core->replica);
+    const struct write_payer payer =
+        write_find_payer(store, command, store_roles_of_login(store, command->principal, command->login));
+    if (payer.kind == WRITE_EXEMPT)
+        return;
+    /* A command that has changed no grant, such as a concurrent duplicate, still occupies the Raft log. */
+    if (size.link_bytes == 0) {
+        size.link_bytes = measure_command(command);
+        size.disk_bytes = max_u64(size.disk_bytes, size.link_bytes);
+    }
+    /* The charge has the command's own time, so that a lagging node does not mistake its backlog for a burst. */
+    const int64_t now_us = clock_boot_us();
+    const int64_t age_ms = min_i64(max_i64(core_time_ms(core) - outcome->time_ms, 0), now_us / 1000);
+    write_shares_charge(shares, write_shares_get_account(shares, payer.principal), payer.kind, &size,
+                        now_us - age_ms * 1000);
+}
