@@ -17,6 +17,7 @@ base_lib = static_library('lapse-base', files(
   'fair_queue.c',
   'hash_table.c',
   'histogram.c',
+  'holdings.c',
   'html.c',
   'ini_file.c',
   'liveness.c',

@@ -1,21 +1,27 @@
-/* A fixed set of threads that run blocking jobs in the order of submission. */
+/* A fixed set of threads that run blocking jobs.
+ *
+ * Owners take turns, and each owner's jobs start in the order of submission. An owner occupies no more workers than
+ * remain idle, and no more of the queue than remains free. Busy owners thus get about the same number of workers,
+ * however long their jobs take. */
 #ifndef LAPSE_BASE_WORKER_POOL_H
 #define LAPSE_BASE_WORKER_POOL_H
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <sys/queue.h>
 
-/* A job, which the owner embeds in its own struct. The pool does not access it after calling `run`. */
+#include "base/fair_queue.h"
+
+/* A job, which the caller zeroes and embeds in its own struct. The pool does not access it after calling `run`. */
 struct worker_job {
     void (*run)(struct worker_job *job); /* Runs on a worker thread. It may block and may free the job. */
-    STAILQ_ENTRY(worker_job) link;
+    uint32_t owner;                      /* From fair_queue_owner. Jobs with the owner 0 may use the whole pool. */
+    struct fair_entry entry;
 };
 
 struct worker_pool;
 struct worker_pool *worker_pool_new(uint32_t n_workers, uint32_t waiting_max);
-/* Queues a job. Returns false, and never calls `run`, if `waiting_max` jobs are already waiting or the pool has
- * stopped. Any thread may call this function. */
+/* Queues a job. Returns false, and never calls `run`, if `waiting_max` jobs are already waiting, the owner has
+ * exhausted its share of them, or the pool has stopped. Any thread may call this function. */
 bool worker_pool_submit(struct worker_pool *pool, struct worker_job *job);
 /* Stops accepting jobs, waits for the submitted ones to finish, and joins the workers. Call it only once. Accepts
  * NULL. */

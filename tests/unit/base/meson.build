@@ -6,4 +6,5 @@ unit_programs += {'base': [files(
   'test_pause.c',
   'test_priority_queue.c',
   'test_replace_file.c',
+  'test_worker_pool.c',
 ) + stream_pair, net_dep]}
