@@ -126,7 +126,8 @@ static lapse_result reject_open_session(void *grant_id, const void *item, int64_
 
 int exposures_report_grant(struct cli *cli, const char *grant_id)
 {
-    static const enum lapse_grant_state ended[] = {LAPSE_STATE_EXPIRED, LAPSE_STATE_REVOKED, LAPSE_STATE_COMPLETED};
+    static const enum lapse_grant_state ended[] = {LAPSE_STATE_EXPIRED, LAPSE_STATE_REVOKED, LAPSE_STATE_COMPLETED,
+                                                   LAPSE_STATE_EXHAUSTED};
     const struct lapse_list_sessions_args sessions = {.filter = {.states = ended, .n_states = ARRAY_LEN(ended)},
                                                       .page_size = LIMIT_PAGE,
                                                       .page_token = cli->page_token};
