@@ -11,8 +11,10 @@
 #include <openssl/rand.h>
 
 #include "base/check.h"
+#include "base/fair_queue.h"
 #include "client/lib/guard/guard_table.h"
 #include "client/lib/guard/guard_tally.h"
+#include "client/lib/guard/limits.h"
 #include "client/rpc.h"
 
 #define BUCKETS_MIN 1024u
@@ -33,6 +35,7 @@ struct guard_record {
     struct guard_entry *by_token; /* NULL if the grant has no token. */
     struct grant_id id;
     struct grant_id extends; /* The grant that this grant extends, or zero. */
+    uint32_t requester;      /* The owner in `known`. */
     bool is_visible;
 };
 
@@ -93,6 +96,12 @@ static void chain_in_both(struct guard_table *table, const struct guard_record *
     chain_in(table, record->entry);
     if (record->by_token != NULL)
         chain_in(table, record->by_token);
+}
+
+/* Returns whether a table must grow before it gets another item. The reserve only lengthens the chains. */
+static bool must_grow(const struct guard_cache *cache, uint32_t n_items, uint64_t n_buckets)
+{
+    return n_items >= n_buckets && n_buckets < cache->grants_max;
 }
 
 /* Returns the next size of a table with `n` buckets. */
@@ -298,7 +307,7 @@ static struct guard_record *record_of(struct guard_cache *cache, struct grant_id
     struct guard_record **slot = find_slot(cache, id);
     if (*slot != NULL)
         return *slot;
-    if (cache->n_records > cache->id_mask) {
+    if (must_grow(cache, cache->n_records, cache->id_mask + 1)) {
         struct guard_record **old = cache->by_id, *next;
         uint32_t n = cache->id_mask + 1;
         cache->id_mask = choose_table_size(cache, n) - 1;
@@ -350,7 +359,7 @@ static void show_family(struct guard_cache *cache, struct guard_record *work)
     while (work != NULL) {
         struct guard_record *record = work, *child;
         work = record->next_work;
-        if (cache->n_visible > table_of(cache)->mask)
+        if (must_grow(cache, cache->n_visible, table_of(cache)->mask + 1))
             grow_table(cache);
         chain_in_both(table_of(cache), record);
         record->is_visible = true;
@@ -395,7 +404,7 @@ static void remove_family(struct guard_cache *cache, struct guard_record *root, 
             ended(arg, record->id);
         entry_drop(cache, record->by_token);
         entry_drop(cache, record->entry);
-        cache->n_known--;
+        holdings_remove(&cache->known, record->requester, 1);
         record_free(cache, record);
     }
 }
@@ -463,6 +472,13 @@ bool guard_cache_accepts(const struct lapse_grant *grant)
     return parse_ids(grant, &id, &parent, &extends) && (grant->state != LAPSE_STATE_ACTIVE || text_size(grant, &size));
 }
 
+static bool has_slot(const struct guard_cache *cache, uint32_t requester)
+{
+    const uint64_t n = cache->grants_max;
+    return cache->known.total < n ||
+           holdings_is_below_share(&cache->known, requester, n + n / LIMIT_GUARD_RESERVE_DIVISOR);
+}
+
 bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant, guard_ended_cb ended, void *arg)
 {
     struct grant_id id, parent, extends;
@@ -478,13 +494,15 @@ bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant,
     if (!entries_new(cache, grant, id, &created))
         return false;
     struct guard_record *record = record_of(cache, id);
+    const uint32_t requester = fair_queue_owner(slice_str(grant->requester));
     if (record->entry != NULL) {
         replace_entries(cache, record, &created);
-    } else if (cache->n_known < cache->grants_max) {
+    } else if (has_slot(cache, requester)) {
         record->entry = created.entry;
         record->by_token = created.by_token;
         record->extends = extends;
-        cache->n_known++;
+        record->requester = requester;
+        holdings_add(&cache->known, requester, 1);
         if (!grant_id_is_zero(parent)) {
             record->parent = record_of(cache, parent);
             LIST_INSERT_HEAD(&record->parent->children, record, in_parent);
@@ -533,7 +551,7 @@ uint32_t guard_cache_grants(const struct guard_cache *cache)
 
 uint32_t guard_cache_hidden(const struct guard_cache *cache)
 {
-    return cache->n_known - cache->n_visible;
+    return (uint32_t)cache->known.total - cache->n_visible;
 }
 
 uint64_t guard_cache_refused(const struct guard_cache *cache)
@@ -567,6 +585,7 @@ void guard_cache_free(struct guard_cache *cache)
             entry_free(record->entry);
             free(record);
         }
+    holdings_clear(&cache->known);
     free(cache->by_id);
     free(table_of(cache));
     free(cache);

@@ -103,8 +103,8 @@ enum grant_verdict guard_entry_allows(const struct guard_entry *entry, const str
 enum grant_verdict guard_entry_identifies(const struct guard_entry *entry, const struct grant_query *query,
                                           int64_t now_ms);
 
-/* Creates a cache for at most `grants_max` grants. guard_cache_refused counts the grants beyond that. `reaper` may be
- * NULL if the cache will have no readers. */
+/* Creates a cache for `grants_max` grants and a reserve (LIMIT_GUARD_RESERVE_DIVISOR). guard_cache_refused counts the
+ * grants that did not fit. `reaper` may be NULL if the cache will have no readers. */
 struct guard_cache *guard_cache_new(struct guard_reaper *reaper, uint32_t grants_max);
 /* Frees the cache immediately, so it must have no readers. Accepts NULL. */
 void guard_cache_free(struct guard_cache *cache);
@@ -120,6 +120,16 @@ struct guard_match {
 /* Finds the best grant for the query at cluster time `now_ms`, without allocating or locking. If several grants allow
  * the query, it prefers a grant without `max_uses`. */
 struct guard_match guard_cache_find(const struct guard_cache *cache, const struct grant_query *query, int64_t now_ms);
+
+/* A position in the order in which grants with `max_uses` are chosen: the latest deadline first, and then by ID. */
+struct guard_cursor {
+    int64_t deadline_ms;
+    char id[GRANT_ID_TEXT_SIZE];
+};
+/* Returns the first grant after `cursor` that has `max_uses` and allows the query, or NULL. */
+const struct guard_entry *guard_cache_find_next_counted(const struct guard_cache *cache,
+                                                        const struct grant_query *query, int64_t now_ms,
+                                                        const struct guard_cursor *cursor);
 
 /* Finds the grant of the query's token, and considers no other grant. Sets the query's requester, and its subject if
  * that is empty. The result's `entry` is NULL if no grant has this token. */

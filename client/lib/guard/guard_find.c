@@ -71,6 +71,14 @@ static int rank_of(const struct guard_entry *entry, enum grant_verdict verdict)
     return entry->max_uses == 0 ? INT32_MAX : INT32_MAX - 1;
 }
 
+/* Compares an entry with a position in the order of struct guard_cursor. The result is negative if it comes first. */
+static int compare_position(const struct guard_entry *entry, int64_t deadline_ms, const char *id)
+{
+    if (entry->deadline_ms != deadline_ms)
+        return entry->deadline_ms > deadline_ms ? -1 : 1;
+    return entry->max_uses == 0 ? 0 : strcmp(entry->id, id);
+}
+
 static void consider_entry(const struct guard_entry *entry, const struct grant_query *query, int64_t now_ms,
                            struct grant *grant, struct guard_match *best)
 {
@@ -79,7 +87,8 @@ static void consider_entry(const struct guard_entry *entry, const struct grant_q
     if (verdict == GRANT_OTHER_SUBJECT || verdict == GRANT_OTHER_RESOURCE)
         return; /* A hash collision. */
     int rank = rank_of(entry, verdict), best_rank = best->entry == NULL ? -1 : rank_of(best->entry, best->verdict);
-    if (rank > best_rank || (rank == best_rank && entry->deadline_ms > best->entry->deadline_ms))
+    if (rank > best_rank ||
+        (rank == best_rank && compare_position(entry, best->entry->deadline_ms, best->entry->id) < 0))
         *best = (struct guard_match){entry, verdict};
 }
 
@@ -135,27 +144,57 @@ struct guard_match guard_cache_find(const struct guard_cache *cache, const struc
     return best;
 }
 
-struct guard_match guard_cache_find_extension(const struct guard_cache *cache, const struct grant_query *query,
-                                              bool is_wide, int64_t now_ms, struct grant_id earlier)
+/* Finds the best grant among those for which `is_candidate` returns true. The query's resource must be valid. */
+static struct guard_match
+find_among(const struct guard_cache *cache, const struct grant_query *query, int64_t now_ms,
+           bool (*is_candidate)(const struct guard_cache *, const struct guard_entry *, const void *), const void *arg)
 {
     const struct guard_table *table = atomic_load(&cache->table);
     struct guard_match best = {NULL, GRANT_NOT_ACTIVE};
     struct grant grant;
     struct pattern_hashes patterns;
-    struct grant_id id;
 
-    if (!lapse_is_ok(resource_validate(query->resource, is_wide, NULL)))
-        return best;
     hash_patterns(cache, table, query, &patterns);
     clear_grant(&grant);
     for (uint32_t i = 0; i < patterns.n; i++) {
         const struct guard_entry *entry = atomic_load(&table->buckets[patterns.hashes[i] & table->mask].head);
         for (; entry != NULL; entry = atomic_load(&entry->next[table->links]))
-            if (entry->tag == guard_hash_tag(patterns.hashes[i]) &&
-                lapse_is_ok(grant_id_parse(slice_str(entry->id), &id)) && guard_cache_extends(cache, id, earlier))
+            if (entry->tag == guard_hash_tag(patterns.hashes[i]) && is_candidate(cache, entry, arg))
                 consider_entry(entry, query, now_ms, &grant, &best);
     }
     return best;
+}
+
+static bool is_extension(const struct guard_cache *cache, const struct guard_entry *entry, const void *arg)
+{
+    const struct grant_id *earlier = arg;
+    struct grant_id id;
+    return lapse_is_ok(grant_id_parse(slice_str(entry->id), &id)) && guard_cache_extends(cache, id, *earlier);
+}
+
+struct guard_match guard_cache_find_extension(const struct guard_cache *cache, const struct grant_query *query,
+                                              bool is_wide, int64_t now_ms, struct grant_id earlier)
+{
+    if (!lapse_is_ok(resource_validate(query->resource, is_wide, NULL)))
+        return (struct guard_match){NULL, GRANT_NOT_ACTIVE};
+    return find_among(cache, query, now_ms, is_extension, &earlier);
+}
+
+static bool is_counted_after(const struct guard_cache *cache, const struct guard_entry *entry, const void *arg)
+{
+    const struct guard_cursor *cursor = arg;
+    (void)cache;
+    return entry->max_uses > 0 && compare_position(entry, cursor->deadline_ms, cursor->id) > 0;
+}
+
+const struct guard_entry *guard_cache_find_next_counted(const struct guard_cache *cache,
+                                                        const struct grant_query *query, int64_t now_ms,
+                                                        const struct guard_cursor *cursor)
+{
+    if (!lapse_is_ok(resource_validate(query->resource, false, NULL)))
+        return NULL;
+    const struct guard_match best = find_among(cache, query, now_ms, is_counted_after, cursor);
+    return best.verdict == GRANT_ALLOWS ? best.entry : NULL;
 }
 
 /* --- Lookup by token ---------------------------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/holdings.h"
 #include "client/lib/guard/guard_cache.h"
 
 /* A bucket has 16 bytes, so it never spans two cache lines. */
@@ -31,7 +32,8 @@ struct guard_cache {
     struct guard_record **by_id; /* Hash table with chaining. */
     uint32_t id_mask;
     uint32_t n_records; /* Number of records, including the placeholders for parent grants that have not arrived. */
-    uint32_t n_known, n_visible, grants_max;
+    uint32_t n_visible, grants_max;
+    struct holdings known; /* Numbers of grants, visible or not, by requester. */
     uint64_t refused;
     struct guard_garbage garbage;
 };

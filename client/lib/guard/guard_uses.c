@@ -2,7 +2,7 @@
  *
  *   lapse_guard_use: a share remains --> take one use from it
  *                    none remains    --> wait in `uses` --> guard_send_due sends it --> WriteResult
- *                                    --> the caller resumes
+ *                                    --> the caller resumes, and tries the next grant after a denial
  *
  * A share is stored in the cache entry, where callers decrement it without the lock. A consumed use is still permitted
  * if the grant has become exhausted meanwhile, because it was one of the grant's uses. It is denied if the grant was
@@ -106,9 +106,10 @@ static void expect_session(struct lapse_guard *guard, struct grant_id grant)
 }
 
 /* Decides from the cache. Returns true if the decision is final, and false if a use of `wanted` must be consumed
- * first. */
+ * first. Unless `tried` is NULL, it ignores the counted grants up to that position. */
 static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_query *query,
-                           struct lapse_guard_decision *decision, struct wanted *wanted)
+                           const struct guard_cursor *tried, struct lapse_guard_decision *decision,
+                           struct wanted *wanted)
 {
     int64_t now_us = guard_now_us(guard);
     struct guard_canonical_query normalized;
@@ -116,6 +117,13 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
     const struct guard_view *view = guard_view(guard);
     const struct guard_entry *entry = guard_decide(view, query, now_us, &normalized, decision);
     bool counted = entry != NULL && !decision->permit && strcmp(decision->verdict, "USE_REQUIRED") == 0;
+    if (counted && tried != NULL) {
+        entry = guard_cache_find_next_counted(view->cache, &normalized.query, guard_state_time_ms(&view->state, now_us),
+                                              tried);
+        counted = entry != NULL;
+        if (counted)
+            memcpy(decision->grant, entry->id, sizeof decision->grant);
+    }
     if (counted && share_take(entry)) {
         permit_use(view, entry->deadline_ms, now_us, decision);
         guard_tally_count(guard->tally, entry, guard_state_time_ms(&view->state, now_us));
@@ -218,21 +226,43 @@ static lapse_result consume_uses(struct lapse_guard *guard, const struct lapse_g
 }
 
 static lapse_result use_counted(struct lapse_guard *guard, const struct lapse_guard_query *query, struct wanted *wanted,
-                                uint32_t timeout_ms, struct lapse_guard_decision *decision, struct lapse_error *error)
+                                const struct timespec *until, struct lapse_guard_decision *decision,
+                                struct lapse_error *error)
 {
-    struct timespec until = clock_moment_after(timeout_ms == 0 ? USE_TIMEOUT_DEFAULT_MS : timeout_ms);
-    lapse_result result = consume_uses(guard, query, wanted, &until, decision, error);
+    lapse_result result = consume_uses(guard, query, wanted, until, decision, error);
     /* The guard requests several uses in advance (`use_share`). If fewer remain, the store consumes none and returns
      * RESOURCE_EXHAUSTED, so retry with one use. */
     if (wanted->count > 1 && (result.code == LAPSE_RESOURCE_EXHAUSTED || result.code == LAPSE_FAILED_PRECONDITION)) {
         wanted->count = 1;
-        result = consume_uses(guard, query, wanted, &until, decision, error);
+        result = consume_uses(guard, query, wanted, until, decision, error);
     }
     /* A rejection by the store is a denial. Other errors are returned to the caller. */
     if (result.code != LAPSE_FAILED_PRECONDITION && result.code != LAPSE_NOT_FOUND)
         return result;
     decision->verdict = result.code == LAPSE_NOT_FOUND ? "NO_GRANT" : grant_verdict_name(GRANT_USED_UP);
     return lapse_ok();
+}
+
+/* Tries each of the subject's counted grants once, starting with `wanted`. Concurrent callers choose the same grant,
+ * and the rejection of a use can arrive before the event that shows the cause. A token is valid for only one grant. */
+static lapse_result use_any_counted(struct lapse_guard *guard, const struct lapse_guard_query *query,
+                                    struct wanted *wanted, uint32_t timeout_ms, struct lapse_guard_decision *decision,
+                                    struct lapse_error *error)
+{
+    const struct timespec until = clock_moment_after(timeout_ms == 0 ? USE_TIMEOUT_DEFAULT_MS : timeout_ms);
+    for (;;) {
+        const lapse_result result = use_counted(guard, query, wanted, &until, decision, error);
+        if (!lapse_is_ok(result) || decision->permit || query->token_sha256.len > 0)
+            return result;
+        struct lapse_guard_decision next;
+        struct guard_cursor tried = {.deadline_ms = wanted->deadline_ms};
+        grant_id_format(wanted->grant, tried.id);
+        const bool is_final = decide_locally(guard, query, &tried, &next, wanted);
+        if (!is_final || next.permit) /* Otherwise, the last attempt has the more specific reason. */
+            *decision = next;
+        if (is_final)
+            return result;
+    }
 }
 
 lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms,
@@ -243,8 +273,8 @@ lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard
     lapse_result result = guard_may_call(guard, true, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!decide_locally(guard, query, &decided, &wanted))
-        result = use_counted(guard, query, &wanted, timeout_ms, &decided, error);
+    if (!decide_locally(guard, query, NULL, &decided, &wanted))
+        result = use_any_counted(guard, query, &wanted, timeout_ms, &decided, error);
     if (!lapse_is_ok(result)) {
         guard_count_decision(guard, false);
         return result;

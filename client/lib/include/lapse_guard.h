@@ -81,8 +81,8 @@ struct lapse_guard_options {
     /* How long the guard may decide without contact with the cluster, from 1000 to 60,000. Default: 3000. The nodes can
      * impose a shorter lease (limits.lease-ms-max). */
     uint32_t lease_ms;
-    /* Maximum number of cached grants. Further grants are denied, which lapse_guard_status.message reports. Default:
-     * 1,000,000. */
+    /* Number of grants at which the cache is full. A reserve of another quarter accepts the grants of requesters that
+     * have few. Further grants are denied, which lapse_guard_status.message reports. Default: 1,000,000. */
     uint32_t grants_max;
     /* Number of uses that lapse_guard_use consumes in advance with one round trip. Uses that the application has not
      * spent when the grant or the guard terminates are lost. Default: 1. */
@@ -302,7 +302,8 @@ bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query
 
 /* Checks an access like lapse_guard_check, and consumes one use if the grant has `max_uses`. That blocks for a round
  * trip to the cluster, unless uses remain from an earlier one (`use_share`). A `timeout_ms` of 0 means 10,000. A denial
- * returns OK, with decision->permit false.
+ * returns OK, with decision->permit false. If another caller has consumed the grant's last use, a query without a token
+ * tries the subject's other grants, within the same timeout.
  *
  * Unless `termination` is NONE, the grant stays active after its last use, so that the caller can start one session
  * under decision->grant. The guard exhausts the grant when that session is closed, or if it has not started within 3 s.

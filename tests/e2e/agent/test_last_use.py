@@ -5,6 +5,7 @@ import http.client
 import itertools
 import json
 import os
+import signal
 import socket
 import unittest
 
@@ -48,7 +49,10 @@ class LastUse(unittest.TestCase):
         return name
 
     def close(self, *names):
-        body = json.dumps({"program": self.program, "ended": names})
+        self.report(ended=names)
+
+    def report(self, **fields):
+        body = json.dumps({"program": self.program} | fields)
         self.assertEqual(
             fetch(self.agent.port, "/v1/connections", {"Content-Type": "application/json"}, "POST", body)[0], 200
         )
@@ -73,6 +77,30 @@ class LastUse(unittest.TestCase):
             self.assertTrue(self.has_state(grant, "ACTIVE"))
             self.close(*names)
             self.wait_exhausted(grant)
+
+    def test_G11_concurrent_requests_get_the_uses_of_all_grants(self):
+        for _ in range(3):
+            grants, names = [self.grant(1)], [f"c{next(self.numbers)}" for _ in range(6)]
+            grants += [self.cluster.request_active(resource=grants[0].resource, max_uses=n) for n in (1, 2, 1)]
+            with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+                verdicts = sorted(pool.map(lambda name: self.check(grants[-1], name), names))
+            self.assertEqual(verdicts, ["ALLOWS"] * 5 + ["USED_UP"])
+            self.close(*names)
+            for grant in grants:
+                self.wait_exhausted(grant)
+
+    def test_G5_revoking_an_exhausted_grant_reports_its_open_session(self):
+        grant = self.grant(2)
+        name, revoke = self.open(grant), ("operator", "revoke", grant.id, "--reason", "test")
+        self.report(record=name)
+        eventually("the session is listed", lambda: f"reports: {name}" in self.cluster.output("operator", "sessions"))
+        self.agent.send(signal.SIGSTOP)
+        self.cluster.grants("proxy1", "Use", grant_id=grant.id, count=1)
+        done = self.cluster.lapse(*revoke, code=None)
+        self.agent.send(signal.SIGCONT)
+        self.expect_termination(name, "EXHAUSTED")
+        self.assertEqual(done.returncode, 4, done.stderr)
+        eventually("no session is open", lambda: self.cluster.lapse(*revoke, code=None).returncode == 10)
 
     def test_only_the_end_of_the_last_session_exhausts_the_grant_which_terminates_the_others(self):
         grant = self.grant(3)

@@ -506,6 +506,44 @@ Test(guard_sessions, each_use_of_a_counted_grant_is_spent_at_the_cluster)
     end(&f);
 }
 
+Test(guard_sessions, G11_a_rejected_use_tries_each_other_grant_once_although_the_cache_is_behind)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    begin(&f);
+    for (uint32_t i = 5; i <= 7; i++) {
+        const struct fake_grant grant = {
+            .number = i, .state = GRANT_ACTIVE, .resource = i == 6 ? "db/prod/*" : "db/prod/once", .max_uses = 1};
+        wait_revision(&f, fake_edge_put(f.edge, &grant));
+    }
+    SET(f.edge, grants[5].state, GRANT_EXHAUSTED);
+    SET(f.edge, grants[6].state, GRANT_EXHAUSTED);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && decision.permit, "%s", decision.verdict);
+    expect_eq(f.edge->grants[7].uses, 1);
+    expect(lapse_is_ok(use_grant(&f, 0, &decision)) && !decision.permit);
+    expect_str_eq(decision.verdict, "NO_GRANT");
+    expect_eq(f.edge->messages.n_uses, 5);
+    end(&f);
+}
+
+Test(guard_sessions, a_rejected_use_of_a_token_tries_no_other_grant)
+{
+    static const uint8_t token[32] = {1};
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    const struct lapse_guard_query query = {
+        .token_sha256 = {token, sizeof token}, .resource = "db/prod/once", .action = "read"};
+    const struct fake_grant grant = {
+        .number = 6, .state = GRANT_ACTIVE, .resource = "db/prod/once", .max_uses = 1, .token_sha256 = token};
+    begin(&f);
+    wait_revision(&f, fake_edge_put(f.edge, &grant));
+    grant_uses(&f, 1);
+    SET(f.edge, refuses_uses, LAPSE_FAILED_PRECONDITION);
+    expect(lapse_is_ok(lapse_guard_use(f.guard, &query, 0, &decision, NULL)));
+    expect_str_eq(decision.verdict, "USED_UP");
+    end(&f);
+}
+
 Test(guard_sessions, a_share_of_uses_costs_one_round_trip)
 {
     struct fixture f;
