@@ -22,8 +22,19 @@
 #define LIMIT_AGENT_PATH 4096u
 /* Timeout of an access check for which the agent must wait for the cluster. */
 #define LIMIT_AGENT_WAIT_MS 5000u
-/* Number of the agent's threads for checks that wait for the cluster. */
-#define LIMIT_AGENT_WORKERS 8u
+/* Maximum time for which such a check waits for a thread. Its caller has probably timed out by then, so the check must
+ * no longer consume a use. */
+#define LIMIT_AGENT_QUEUE_MS 10000u
+/* Number of the agent's threads for checks that wait for the cluster. One subject gets at most half. */
+#define LIMIT_AGENT_WORKERS 16u
+/* Number of connections on which a program sends the checks of all its users. The Go and Node.js packages and the
+ * reference client have pools of this size. */
+#define LIMIT_PROGRAM_CHECK_CONNECTIONS 32u
+/* How long one subject may make the checks of others wait, with slow lookups or by exceeding its share of those
+ * connections. This allows a browser's burst of requests, and covers a failover. */
+#define LIMIT_AGENT_BURST_MS 2000u
+/* After that burst, the subject may do so for the elapsed time divided by this number. */
+#define LIMIT_AGENT_TIME_DIVISOR 4u
 /* The agent raises its limit of file descriptors to this number, if the hard limit allows it. */
 #define LIMIT_AGENT_DESCRIPTORS 65536u
 /* Maximum number of clients of the agent's local socket. PAM disconnects after each check, so few are connected at

@@ -7,7 +7,19 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/minmax.h"
 #include "client/agent/limits.h"
+
+/* A shorter lookup is free, because it costs about as much as the HTTP request around it. */
+#define LOOKUP_CHARGE_MIN_US 50
+/* Maximum charge for one lookup, so that a pause of the machine cannot exhaust a share. */
+#define LOOKUP_CHARGE_MAX_US 100000
+
+/* The details of the reason BUSY. */
+#define TOO_MANY_WAITING                                                                                               \
+    "the subject has exhausted its share of the checks that wait for the cluster; retry when they have completed"
+#define TOO_MUCH_TIME                                                                                                  \
+    "the subject has exhausted its share of the agent's time; retry later, or finish its duplicate grants"
 
 struct agent_decider {
     struct lapse_guard *guard;
@@ -16,6 +28,9 @@ struct agent_decider {
     struct connections *connections; /* NULL if admitted requests are never terminated. */
     struct programs *programs;       /* NULL unless the callers are programs that close their own connections. */
     struct counters *counters;
+    pthread_mutex_t shares_lock; /* Protects the remaining members. */
+    struct backlog backlog;
+    struct time_debts lookups;
 };
 
 struct agent_decider *agent_decider_new(struct lapse_guard *guard, struct counters *counters, struct agent_maps *maps)
@@ -24,6 +39,7 @@ struct agent_decider *agent_decider_new(struct lapse_guard *guard, struct counte
     decider->guard = guard;
     decider->counters = counters;
     CHECK(pthread_rwlock_init(&decider->lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&decider->shares_lock, NULL) == 0);
     agent_decider_set_maps(decider, maps);
     return decider;
 }
@@ -32,6 +48,7 @@ void agent_decider_free(struct agent_decider *decider)
 {
     if (decider == NULL)
         return;
+    CHECK(pthread_mutex_destroy(&decider->shares_lock) == 0);
     CHECK(pthread_rwlock_destroy(&decider->lock) == 0);
     agent_maps_free(&decider->maps);
     free(decider);
@@ -110,6 +127,13 @@ static void finalize_response(struct agent_decider *decider, const struct agent_
                  LOG_STR("action", check->action), LOG_STR("grant", response->decision.grant));
 }
 
+static void deny_excess(struct agent_decider *decider, const struct agent_check_request *check,
+                        struct agent_response *response, const char *detail)
+{
+    (void)snprintf(response->detail, sizeof response->detail, "%s", detail);
+    finalize_response(decider, check, response, false, "BUSY");
+}
+
 static void init_response(struct agent_response *response)
 {
     *response = (struct agent_response){.reason = "OTHER", .status = 403, .began_us = clock_boot_us()};
@@ -153,10 +177,36 @@ static bool admit_request(struct agent_decider *decider, const struct agent_chec
                                                              &response->decision, response->detail);
 }
 
+static bool has_lookup_time(struct agent_decider *decider, uint32_t subject, int64_t now_us)
+{
+    CHECK(pthread_mutex_lock(&decider->shares_lock) == 0);
+    const bool is_exhausted = time_debts_is_exhausted(&decider->lookups, subject, now_us);
+    CHECK(pthread_mutex_unlock(&decider->shares_lock) == 0);
+    return !is_exhausted;
+}
+
+/* Charges a lookup in the guard's cache, which examines all of the subject's grants for the resource. A subject can
+ * request enough grants to make that take milliseconds, during which the listener serves no other check. */
+static void charge_lookup(struct agent_decider *decider, uint32_t subject, int64_t began_us)
+{
+    const int64_t duration_us = clock_boot_us() - began_us;
+    if (duration_us < LOOKUP_CHARGE_MIN_US)
+        return;
+    CHECK(pthread_mutex_lock(&decider->shares_lock) == 0);
+    time_debts_charge(&decider->lookups, subject, began_us, min_i64(duration_us, LOOKUP_CHARGE_MAX_US));
+    CHECK(pthread_mutex_unlock(&decider->shares_lock) == 0);
+}
+
 /* Decides a request that has already been validated. */
 static void check_with_guard(struct agent_decider *decider, const struct agent_check_request *check,
                              struct agent_response *response)
 {
+    const uint32_t subject = fair_queue_owner(slice_str(check->subject));
+    const int64_t began_us = clock_boot_us();
+    if (!has_lookup_time(decider, subject, began_us)) {
+        deny_excess(decider, check, response, TOO_MUCH_TIME);
+        return;
+    }
     struct lapse_guard_query query = agent_query_of(check);
     /* A request that requires a minimum revision may be decided again after the cache has caught up, so this first
      * check must not count as a use of the grant. */
@@ -167,6 +217,8 @@ static void check_with_guard(struct agent_decider *decider, const struct agent_c
         query.dry_run = false;
         permit = lapse_guard_check(decider->guard, &query, &response->decision);
     }
+    if (!check->has_token) /* The lookup of a token examines only one grant. */
+        charge_lookup(decider, subject, began_us);
     /* A repeated check may belong to the request that has consumed the last use. */
     response->is_counted = strcmp(response->decision.verdict, "USE_REQUIRED") == 0 ||
                            (check->is_repeated && strcmp(response->decision.verdict, "USED_UP") == 0);
@@ -234,25 +286,52 @@ static lapse_result spend_use(struct agent_decider *decider, const struct agent_
     return result;
 }
 
+static bool enter_backlog(struct agent_decider *decider, const struct backlog_channel *channel, uint32_t subject,
+                          struct agent_response *response)
+{
+    CHECK(pthread_mutex_lock(&decider->shares_lock) == 0);
+    response->share = backlog_enter(&decider->backlog, channel, subject, clock_boot_us());
+    CHECK(pthread_mutex_unlock(&decider->shares_lock) == 0);
+    return response->share != NULL;
+}
+
+static void leave_backlog(struct agent_decider *decider, struct agent_response *response)
+{
+    CHECK(pthread_mutex_lock(&decider->shares_lock) == 0);
+    backlog_leave(&decider->backlog, response->share, clock_boot_us());
+    CHECK(pthread_mutex_unlock(&decider->shares_lock) == 0);
+    response->share = NULL;
+}
+
+bool agent_decide_submit(struct agent_decider *decider, struct worker_pool *pool, struct worker_job *job,
+                         const struct backlog_channel *channel, const struct agent_check_request *check,
+                         struct agent_response *response)
+{
+    /* A grant's subject is canonical, and is the same for all tokens of a user. Unknown tokens have one share. */
+    const char *subject = response->decision.subject[0] != '\0' ? response->decision.subject : check->subject;
+    job->owner = fair_queue_owner(slice_str(subject));
+    if ((channel == NULL || enter_backlog(decider, channel, job->owner, response)) && worker_pool_submit(pool, job))
+        return true;
+    leave_backlog(decider, response);
+    deny_excess(decider, check, response, TOO_MANY_WAITING);
+    return false;
+}
+
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *check,
                           struct agent_response *response)
 {
     struct lapse_error error;
-    if (check->revision > 0 &&
-        !lapse_is_ok(lapse_guard_wait_revision(decider->guard, check->revision, LIMIT_AGENT_WAIT_MS, &error))) {
+    if (clock_boot_us() - response->began_us > LIMIT_AGENT_QUEUE_MS * 1000LL)
+        deny_excess(decider, check, response, TOO_MANY_WAITING);
+    else if (check->revision > 0 &&
+             !lapse_is_ok(lapse_guard_wait_revision(decider->guard, check->revision, LIMIT_AGENT_WAIT_MS, &error)))
         deny_request(decider, check, response, "BEHIND", &error);
-        return;
-    }
-    if (lapse_is_ok(spend_use(decider, check, response, &error)))
+    else if (lapse_is_ok(spend_use(decider, check, response, &error)))
         finalize_response(decider, check, response, response->decision.permit, response->decision.verdict);
     else
-        deny_request(decider, check, response, "CLUSTER_TIMEOUT", &error);
-}
-
-void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *check,
-                       struct agent_response *response)
-{
-    finalize_response(decider, check, response, false, "BUSY");
+        deny_request(decider, check, response, error.code == LAPSE_RESOURCE_EXHAUSTED ? "BUSY" : "CLUSTER_TIMEOUT",
+                     &error);
+    leave_backlog(decider, response);
 }
 
 void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause,

@@ -2,21 +2,23 @@
  * denials are logged.
  *
  *   agent_decide --------------------------------------------------------------> response
- *        \-- response->waits (use, revision) --> agent_decide_waiting, on a worker --^
+ *        \-- response->waits --> agent_decide_submit --> agent_decide_waiting ----^
  *
  * Thread-safe, and the maps may be replaced at any time. It fails closed: a request is permitted only if the guard
  * permits exactly this query, or if a map declares it public. */
 #ifndef LAPSE_CLIENT_AGENT_HTTP_DECIDE_H
 #define LAPSE_CLIENT_AGENT_HTTP_DECIDE_H
 
+#include "base/worker_pool.h"
 #include "client/agent/connections/connections.h"
+#include "client/agent/http/backlog.h"
 #include "client/agent/programs/programs.h"
 #include "client/point/counters.h"
 #include "proto/grant/reasons.h"
 
 struct agent_response {
     bool permit;
-    bool waits;            /* The decision is not final yet. Call agent_decide_waiting. */
+    bool waits;            /* The decision is not final yet. Call agent_decide_submit. */
     bool is_counted;       /* The first check has found a grant with a use limit. */
     unsigned status;       /* HTTP: 200, 401, 403 */
     const char *challenge; /* Static value of WWW-Authenticate for status 401. */
@@ -26,6 +28,7 @@ struct agent_response {
     char message[REASON_MESSAGE_SIZE];
     struct lapse_guard_decision decision; /* `subject` is filled, whether it came from the request or from a token. */
     int64_t began_us;
+    struct backlog_share *share; /* Set while a waiting check counts towards a channel. */
 };
 
 struct agent_decider;
@@ -52,13 +55,16 @@ void agent_decide(struct agent_decider *decider, const struct agent_request *req
 /* Like agent_decide, for a program that supplies the query directly. */
 void agent_decide_check(struct agent_decider *decider, const struct agent_check_request *check,
                         struct agent_response *response);
+/* Submits `job`, which must call agent_decide_waiting with the same `check` and `response`. The check uses its
+ * subject's share of `pool` and of `channel`, which is NULL if the caller has more connections than checks can wait.
+ * Beyond a share, it denies the request with BUSY and returns false. */
+bool agent_decide_submit(struct agent_decider *decider, struct worker_pool *pool, struct worker_job *job,
+                         const struct backlog_channel *channel, const struct agent_check_request *check,
+                         struct agent_response *response);
 /* Completes a decision that must wait for the cluster. Blocks for at most LIMIT_AGENT_WAIT_MS until the cache has the
  * required revision, and for at most the same time to spend a use of the grant. */
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *check,
                           struct agent_response *response);
-/* Denies a request because too many checks are already waiting. */
-void agent_decide_busy(struct agent_decider *decider, const struct agent_check_request *check,
-                       struct agent_response *response);
 
 /* Denies a request with FOREIGN_CALLER, without examining it. */
 void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause,

@@ -108,11 +108,11 @@ static void on_message(struct grpc_call *call, struct slice message)
             .job = {.run = run_waiting}, .owner = owner, .call = call, .check = check, .response = response};
         /* The worker accesses neither the call nor its data. */
         grpc_call_set_data(call, waiting);
-        if (!worker_pool_submit(owner->pool, &waiting->job)) {
+        if (!agent_decide_submit(owner->decider, owner->pool, &waiting->job, NULL, &waiting->check,
+                                 &waiting->response)) {
             grpc_call_set_data(call, NULL);
+            send_response(call, &waiting->response);
             free(waiting);
-            agent_decide_busy(owner->decider, &check, &response);
-            send_response(call, &response);
         }
     } else {
         send_response(call, &response);

@@ -114,11 +114,14 @@ static enum MHD_Result wait_or_respond(struct exchange *exchange)
 {
     if (!exchange->response.waits)
         return respond(exchange);
+    const struct agent_http_options *options = &exchange->http->options;
+    const struct backlog_channel program = {
+        .name = exchange->check.program, .n_connections = LIMIT_PROGRAM_CHECK_CONNECTIONS, .allows_bursts = true};
     /* Suspend first, because the worker may finish before the submission returns. */
     MHD_suspend_connection(exchange->connection);
-    if (worker_pool_submit(exchange->http->options.pool, &exchange->job))
+    if (agent_decide_submit(options->decider, options->pool, &exchange->job, *program.name != '\0' ? &program : NULL,
+                            &exchange->check, &exchange->response))
         return MHD_YES;
-    agent_decide_busy(exchange->http->options.decider, &exchange->check, &exchange->response);
     exchange->waited = true;
     http1_resume(&exchange->http->http, exchange->connection);
     return MHD_YES;

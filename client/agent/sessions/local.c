@@ -172,20 +172,21 @@ static void run_waiting(struct worker_job *job)
 }
 
 static void wait_for_cluster(struct local_client *client, const struct local_request *request,
-                             struct agent_response *response)
+                             const struct agent_response *response)
 {
+    static const struct backlog_channel channel = {.name = "", .n_connections = LIMIT_LOCAL_CLIENTS};
     struct agent_local *local = client->local;
     struct local_wait *wait = mem_calloc(1, sizeof *wait);
     *wait = (struct local_wait){.job.run = run_waiting, .local = local, .request = *request, .response = *response};
-    if (worker_pool_submit(local->options.pool, &wait->job)) {
+    if (agent_decide_submit(local->options.decider, local->options.pool, &wait->job, &channel, &wait->request.check,
+                            &wait->response)) {
         wait->client = client; /* The worker does not access this member. */
         client->wait = wait;
         client_listen(client, false);
         return;
     }
+    finish_request(client, request, &wait->response);
     free(wait);
-    agent_decide_busy(local->options.decider, &request->check, response);
-    finish_request(client, request, response);
 }
 
 static void finish_waiting_requests(struct agent_local *local)

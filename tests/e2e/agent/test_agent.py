@@ -8,7 +8,6 @@ import hashlib
 import http.client
 import json
 import os
-import pathlib
 import re
 import shutil
 import signal
@@ -21,37 +20,14 @@ import unittest
 
 import grpc
 import pytest
-from grpc_tools import protoc
 
+from tests.e2e.agent import envoy
 from tests.support import harness
 from tests.support.harness import LAPSE, ROOT, Cluster, assert_conventional, eventually, free_ports, principal
 from tests.support.proxies import Application, Process, fetch, shipped, user, write_nginx
 
 JSON = {"Content-Type": "application/json"}
 WAITED = {"wait": 1}  # Wait only for RECEIVED, because this agent only checks access and terminates no sessions.
-
-CHECK_PROTO = """
-syntax = "proto3";
-package envoy.service.auth.v3;
-message SocketAddress { string address = 2; uint32 port_value = 3; }
-message Address { SocketAddress socket_address = 1; }
-message Peer { Address address = 1; string service = 2; string principal = 4; string certificate = 5; }
-message HttpRequest { string id = 1; string method = 2; map<string, string> headers = 3; string path = 4;
-  string host = 5; int64 size = 9; string protocol = 10; }
-message Request { HttpRequest http = 2; }
-message AttributeContext { Peer source = 1; Peer destination = 2; Request request = 4;
-  map<string, string> context_extensions = 10; }
-message CheckRequest { AttributeContext attributes = 1; }
-message HeaderValue { string key = 1; string value = 2; }
-message HeaderValueOption { HeaderValue header = 1; int32 append_action = 3; }
-message HttpStatus { int32 code = 1; }
-message DeniedHttpResponse { HttpStatus status = 1; repeated HeaderValueOption headers = 2; string body = 3; }
-message OkHttpResponse { repeated HeaderValueOption headers = 2; }
-message RpcStatus { int32 code = 1; string message = 2; }
-message CheckResponse { RpcStatus status = 1; oneof http_response { DeniedHttpResponse denied_response = 2;
-  OkHttpResponse ok_response = 3; } }
-service Authorization { rpc Check(CheckRequest) returns (CheckResponse); }
-"""
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -818,33 +794,8 @@ action.* = write
 
     # --- Envoy --------------------------------------------------------------------------------------------------------
 
-    @classmethod
-    def authorization(cls):
-        """Returns stubs generated from Envoy's published field numbers."""
-        stubs = pathlib.Path(cls.dir) / "envoy"
-        if not stubs.exists():
-            stubs.mkdir()
-            (stubs / "external_auth_check.proto").write_text(CHECK_PROTO)
-            assert (
-                protoc.main(
-                    [
-                        "protoc",
-                        f"-I{stubs}",
-                        f"--python_out={stubs}",
-                        f"--grpc_python_out={stubs}",
-                        "external_auth_check.proto",
-                    ]
-                )
-                == 0
-            )
-            sys.path.insert(0, str(stubs))
-        import external_auth_check_pb2 as messages
-        import external_auth_check_pb2_grpc as services
-
-        return messages, services
-
     def test_ext_authz_allows_requests_until_the_grant_is_revoked(self):
-        messages, services = self.authorization()
+        messages, services = envoy.load_stubs(self.dir)
         channel = grpc.insecure_channel(f"127.0.0.1:{self.authz_port}")
         self.addCleanup(channel.close)
         stub = services.AuthorizationStub(channel)

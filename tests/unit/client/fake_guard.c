@@ -125,6 +125,8 @@ static bool decide_query(struct lapse_guard *guard, const struct lapse_guard_que
 bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query *query,
                        struct lapse_guard_decision *decision)
 {
+    if (guard->check_us > 0)
+        (void)usleep(guard->check_us);
     return decide_query(guard, query, false, decision);
 }
 

@@ -29,6 +29,7 @@ struct lapse_guard_session {
 struct lapse_guard {
     enum lapse_guard_state state;
     struct fake_grant grants[FAKE_GUARD_GRANTS];
+    _Atomic(uint32_t) check_us; /* The duration of lapse_guard_check. */
     uint32_t n_grants;
     _Atomic(uint64_t) revision;
     bool locked;               /* Every subject is locked. */

@@ -70,6 +70,7 @@ unit_programs += {
     'agent/config/test_config.c',
     'agent/config/test_proxy.c',
     'agent/connections/test_connections.c',
+    'agent/http/test_backlog.c',
     'agent/http/test_ext_authz.c',
     'agent/http/test_http.c',
     'agent/map/test_map.c',

@@ -299,12 +299,16 @@ Test(agent_http, a_pending_use_blocks_no_other_request)
     grant->counts = true;
     grant->uses = 5;
     fake_guard_grant(&guard, "user:dev1", "web/reports/q3", "get");
+    /* One subject cannot occupy both workers. */
+    grant = fake_guard_grant(&guard, "user:dev2", "web/counted", "get");
+    grant->counts = true;
+    grant->uses = 5;
     guard.hold = true;
     int waiting[3];
     for (size_t i = 0; i < ARRAY_LEN(waiting); i++) {
         waiting[i] = connect_to_agent(agent_http_port(http));
-        send_text(waiting[i], "GET /auth HTTP/1.1\r\nX-Original-URI: /counted\r\nX-Original-Method: GET\r\n"
-                              "X-Forwarded-User: dev1\r\n" END);
+        send_text(waiting[i], "GET /auth HTTP/1.1\r\nX-Original-URI: /counted\r\nX-Original-Method: GET\r\n");
+        send_text(waiting[i], i < 2 ? "X-Forwarded-User: dev1\r\n" END : "X-Forwarded-User: dev2\r\n" END);
     }
     while (atomic_load(&guard.holding) < 2)
         (void)usleep(1000);
@@ -357,6 +361,17 @@ Test(agent_http, programs_send_checks_as_json)
     answer = request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"write\"}");
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "\"permit\":false,\"reason\":\"NO_GRANT\"");
+}
+
+Test(agent_http, G8_a_subject_with_slow_lookups_is_rejected_and_another_is_not)
+{
+    const char *slow = "{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}";
+    fake_guard_grant(&guard, "user:dev2", "db/orders", "read");
+    guard.check_us = 100000;
+    for (int i = 0; strstr(request_check(slow), "\"reason\":\"BUSY\"") == NULL; i++)
+        expect_lt(i, 200);
+    assert_says(request_check("{\"subject\":\"user:dev2\",\"resource\":\"db/orders\",\"action\":\"read\"}"),
+                "\"permit\":true");
 }
 
 Test(agent_http, json_credentials_reach_the_guard)
