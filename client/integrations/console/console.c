@@ -8,9 +8,11 @@
 #include <uv.h>
 
 #include "base/check.h"
+#include "base/descriptors.h"
 #include "base/log_queue.h"
 #include "base/notify.h"
 #include "client/integrations/console/internal.h"
+#include "client/integrations/console/limits.h"
 #include "client/cli/login/browser.h"
 #include "net/host_port.h"
 #include "net/listen.h"
@@ -221,12 +223,14 @@ static void stop_console(struct console *console)
     calls_free(console->calls);
     feeds_destroy(&console->feeds);
     entry_close(console->entry);
+    CHECK(pthread_mutex_destroy(&console->shares.lock) == 0);
     CHECK(pthread_mutex_destroy(&console->gate) == 0);
 }
 
 lapse_result console_run(const struct console_options *options, struct lapse_error *error)
 {
-    struct console console = {.options = options, .gate = PTHREAD_MUTEX_INITIALIZER};
+    struct console console = {
+        .options = options, .shares.lock = PTHREAD_MUTEX_INITIALIZER, .gate = PTHREAD_MUTEX_INITIALIZER};
     struct main_loop main_loop;
     int fd = -1;
     lapse_result result = notify_check_support(error);
@@ -241,6 +245,7 @@ lapse_result console_run(const struct console_options *options, struct lapse_err
                    : lapse_fail(error, taken.code, "%.200s; use --listen 127.0.0.1:0 to select a free port",
                                 taken.message);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    (void)descriptors_raise_limit(LIMIT_CONSOLE_DESCRIPTORS);
     revocations_set_observer(revocations_log);
     log_queue_start();
     feeds_init(&console.feeds);

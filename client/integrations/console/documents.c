@@ -113,9 +113,8 @@ static void unmap_file(struct slice bytes)
 
 /* Generates a document and responds. The output is served even after a nonzero exit code, because `lapse` also exits
  * nonzero for a document that reports a problem. */
-static void generate_document(struct worker_job *job)
+static void generate_document(struct document *document)
 {
-    struct document *document = CONTAINER_OF(job, struct document, job);
     struct console_exchange *exchange = document->exchange;
     int exit_code = start_process(document) ? wait_for(document) : -1;
     struct slice out = map_file(document->out), err = map_file(document->err);
@@ -134,18 +133,26 @@ static void generate_document(struct worker_job *job)
     }
     unmap_file(out);
     unmap_file(err);
-    exchange_resume(exchange);
+}
+
+/* The output files exist only during the job, so a queued request and an unread response keep no descriptors. */
+static void run_job(struct worker_job *job)
+{
+    struct document *document = CONTAINER_OF(job, struct document, job);
+    document->out = memfd_create("document", MFD_CLOEXEC);
+    document->err = memfd_create("messages", MFD_CLOEXEC);
+    if (document->out >= 0 && document->err >= 0)
+        generate_document(document);
+    else
+        exchange_fail(document->exchange, LAPSE_UNAVAILABLE, "the console has too many open files; retry later");
+    if (document->err >= 0)
+        (void)close(document->err);
+    if (document->out >= 0)
+        (void)close(document->out);
+    exchange_resume(document->exchange);
 }
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
-
-static void document_free(void *work)
-{
-    struct document *document = work;
-    (void)close(document->out);
-    (void)close(document->err);
-    free(document);
-}
 
 static void add_argument(struct document *document, const char *argument)
 {
@@ -170,12 +177,11 @@ static struct document *document_new(struct console_exchange *exchange, const ch
     bool is_json = format != NULL && strcmp(format, "json") == 0;
     document->documents = exchange->console->documents;
     document->exchange = exchange;
-    document->job.run = generate_document;
+    document->job.run = run_job;
+    document->job.owner = exchange->charge.owner;
     document->type = is_json ? EXCHANGE_JSON : EXCHANGE_HTML;
-    document->out = memfd_create("document", MFD_CLOEXEC);
-    document->err = memfd_create("messages", MFD_CLOEXEC);
     exchange->work = document;
-    exchange->free_work = document_free;
+    exchange->free_work = free;
     add_argument(document, "lapse");
     /* Pass all four connection flags, so that no profile or environment variable takes effect. */
     const char *const flags[][2] = {{"--endpoints", exchange->user->credentials.endpoints},

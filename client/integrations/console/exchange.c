@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "client/integrations/console/limits.h"
 #include "proto/api/json_call.h"
 
 const char *exchange_header(const struct console_exchange *exchange, const char *name)
@@ -39,6 +40,10 @@ void exchange_add_header(struct console_exchange *exchange, const char *name, co
 
 void exchange_respond(struct console_exchange *exchange, unsigned status, const char *type, struct slice body)
 {
+    if (!charge_set(&exchange->charge, CONSOLE_OUTPUT, body.len) && body.len > LIMIT_CONSOLE_SLOT_BYTES) {
+        exchange_fail(exchange, LAPSE_RESOURCE_EXHAUSTED, charge_report_excess(&exchange->charge, CONSOLE_OUTPUT));
+        return;
+    }
     /* libmicrohttpd copies the body, although its parameter is not const. */
     exchange_respond_with(
         exchange, status,

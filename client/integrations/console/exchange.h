@@ -10,6 +10,7 @@
 #include <microhttpd.h>
 
 #include "base/bytes.h"
+#include "client/integrations/console/shares.h"
 
 #define EXCHANGE_JSON "application/json"
 #define EXCHANGE_HTML "text/html; charset=utf-8"
@@ -24,9 +25,11 @@ struct console_exchange {
     const char *path;
     bool is_posted;
     struct buf body;
-    bool oversize; /* The body exceeds its limit. */
-    bool handled;  /* The request has been routed. */
-    bool waits;    /* The request is suspended, and another thread will respond. */
+    struct console_charge charge; /* Zeroed unless the user is logged in to a shared console. */
+    bool is_excess;               /* The request exceeds its user's share, so its body is discarded. */
+    bool oversize;                /* The body exceeds its limit. */
+    bool handled;                 /* The request has been routed. */
+    bool waits;                   /* The request is suspended, and another thread will respond. */
 
     unsigned status;
     struct MHD_Response *response;
@@ -46,7 +49,8 @@ void exchange_resume(struct console_exchange *exchange);
 
 /* --- Responses: set exactly one, from any thread ------------------------------------------------------------------ */
 
-/* Responds with a copy of `body`. `type` is EXCHANGE_JSON or EXCHANGE_HTML. */
+/* Responds with a copy of `body`. `type` is EXCHANGE_JSON or EXCHANGE_HTML. Responds with RESOURCE_EXHAUSTED instead
+ * if a large body exceeds the user's share of memory. */
 void exchange_respond(struct console_exchange *exchange, unsigned status, const char *type, struct slice body);
 /* Responds with an error in the API's format, and the matching HTTP status (proto/api/json_call.h). */
 void exchange_fail(struct console_exchange *exchange, enum lapse_code code, const char *message);

@@ -44,6 +44,7 @@ struct feed {
     uint32_t n_readers;
     struct event *events;
     size_t n, capacity, bytes;
+    struct console_charge charge; /* Charges `bytes` to the user of all readers. */
     uint64_t first;
     struct feed_position newest;
     /* The feed has all events after this position; the epoch is 0 if the position is unknown. */
@@ -92,6 +93,7 @@ struct feed *feed_new(struct feeds *feeds, const struct feed_source *source, voi
     feed->arg = arg;
     feed->first_exchange = exchange;
     feed->n_readers = 1;
+    charge_init(&feed->charge, exchange->charge.shares, exchange->charge.subject);
     TAILQ_INIT(&feed->readers);
     CHECK(pthread_mutex_init(&feed->lock, NULL) == 0);
     CHECK(pthread_mutex_lock(&feeds->lock) == 0);
@@ -110,6 +112,7 @@ static void feed_free(struct feed *feed)
     for (size_t i = 0; i < feed->n; i++)
         blob_unref(feed->events[i].text);
     free(feed->events);
+    (void)charge_set(&feed->charge, CONSOLE_OUTPUT, 0);
     CHECK(pthread_mutex_destroy(&feed->lock) == 0);
     free(feed);
 }
@@ -136,14 +139,11 @@ static uint64_t slowest_position(const struct feed *feed)
     return next;
 }
 
-/* Enforces the size limit. It drops events down to half the limit, so that the remaining ones are rarely moved. */
-static void drop_old(struct feed *feed)
+/* Drops the oldest events before the number `end`, until at most `bytes_max` remain. */
+static void drop_events(struct feed *feed, uint64_t end, size_t bytes_max)
 {
-    if (feed->bytes <= LIMIT_CONSOLE_RETAINED_BYTES)
-        return;
-    uint64_t end = feed->bytes > LIMIT_CONSOLE_UNREAD_BYTES ? UINT64_MAX : slowest_position(feed);
     size_t drop = 0;
-    for (; drop < feed->n && feed->first + drop < end && feed->bytes > LIMIT_CONSOLE_RETAINED_BYTES / 2; drop++) {
+    for (; drop < feed->n && feed->first + drop < end && feed->bytes > bytes_max; drop++) {
         struct event *event = &feed->events[drop];
         if (event->position.epoch == feed->from.epoch && event->position.revision > feed->from.revision)
             feed->from.revision = event->position.revision;
@@ -153,6 +153,19 @@ static void drop_old(struct feed *feed)
     feed->n -= drop;
     feed->first += drop;
     memmove(feed->events, feed->events + drop, feed->n * sizeof *feed->events);
+}
+
+/* Enforces the size limits. It drops events down to half the limit, so that the remaining ones are rarely moved. */
+static void drop_old(struct feed *feed)
+{
+    if (feed->bytes > LIMIT_CONSOLE_RETAINED_BYTES)
+        drop_events(feed, feed->bytes > LIMIT_CONSOLE_UNREAD_BYTES ? UINT64_MAX : slowest_position(feed),
+                    LIMIT_CONSOLE_RETAINED_BYTES / 2);
+    if (charge_set(&feed->charge, CONSOLE_OUTPUT, feed->bytes))
+        return;
+    (void)charge_report_excess(&feed->charge, CONSOLE_OUTPUT);
+    drop_events(feed, UINT64_MAX, LIMIT_CONSOLE_SLOT_BYTES);
+    (void)charge_set(&feed->charge, CONSOLE_OUTPUT, feed->bytes);
 }
 
 void feed_begin(struct feed *feed, struct feed_position position)

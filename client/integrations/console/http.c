@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
 
 #include "base/base64.h"
 #include "base/limits.h"
@@ -56,6 +57,16 @@ static enum MHD_Result queue_response(const struct console_http *http, struct co
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
 
+/* Charges a request and its body so far. Every route passes this function, so no handler has to limit its callers. */
+static void charge_request(struct console_exchange *exchange)
+{
+    if (charge_set(&exchange->charge, CONSOLE_SLOTS, 1 + exchange->body.len / LIMIT_CONSOLE_SLOT_BYTES))
+        return;
+    (void)charge_set(&exchange->charge, CONSOLE_SLOTS, 0);
+    exchange->is_excess = true;
+    buf_wipe(&exchange->body);
+}
+
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
@@ -69,17 +80,23 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         exchange->connection = connection;
         exchange->path = url;
         exchange->is_posted = strcmp(method, MHD_HTTP_METHOD_POST) == 0;
-        buf_init(&exchange->body, LIMIT_JSON_IN);
+        buf_init(&exchange->body, routes_identify(exchange) ? LIMIT_JSON_IN : LIMIT_CONSOLE_SLOT_BYTES);
+        charge_request(exchange);
         return MHD_YES;
     }
     if (*upload_size > 0) { /* Read the whole body, because a response can be sent only afterwards. */
-        exchange->oversize = exchange->oversize || !lapse_is_ok(buf_append(&exchange->body, upload, *upload_size));
+        if (!exchange->oversize && !exchange->is_excess) {
+            exchange->oversize = !lapse_is_ok(buf_append(&exchange->body, upload, *upload_size));
+            charge_request(exchange);
+        }
         *upload_size = 0;
         return MHD_YES;
     }
     if (!exchange->handled) {
         exchange->handled = true;
-        if (!connection_limiter_protect(&http->server.limiter, http1_limited_connection(connection)))
+        /* A rejected request has no slot, so its connection stays evictable. */
+        if (!exchange->is_excess &&
+            !connection_limiter_protect(&http->server.limiter, http1_limited_connection(connection)))
             return MHD_NO;
         routes_serve(exchange, method);
         if (exchange->waits)
@@ -102,6 +119,8 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
         MHD_destroy_response(exchange->response);
     if (exchange->free_work != NULL)
         exchange->free_work(exchange->work);
+    (void)charge_set(&exchange->charge, CONSOLE_SLOTS, 0);
+    (void)charge_set(&exchange->charge, CONSOLE_OUTPUT, 0);
     user_client_unref(exchange->user);
     buf_wipe(&exchange->body); /* Erase the request body, because it may contain a login code or a token. */
     free(exchange);
@@ -114,6 +133,8 @@ lapse_result console_http_start(struct console *console, int fd, struct console_
     struct console_http *http = mem_calloc(1, sizeof *http);
     http->console = console;
     create_policy(http->policy);
+    /* Accepted sockets inherit the size. */
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){LIMIT_CONSOLE_SEND_BUFFER}, sizeof(int));
     const struct http1_options options = {
         .thread = "http",
         .on_request = on_request,

@@ -25,6 +25,7 @@ struct console {
     struct user_client *user;
     /* The logins of a shared console; otherwise NULL. */
     struct sso *sso;
+    struct console_shares shares;
 
     pthread_mutex_t gate; /* Held while a request is routed, and while sessions change. */
     bool closed;          /* New requests are rejected. */

@@ -24,6 +24,7 @@ console_dep = declare_dependency(dependencies: console_deps, link_with: static_l
     'user_client.c',
     'routes.c',
     'sessions.c',
+    'shares.c',
     'watches.c',
   ),
   console_page_table,

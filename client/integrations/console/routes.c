@@ -174,7 +174,10 @@ static void serve_route(struct console_exchange *exchange, const struct route *r
 {
     struct user_client *user = route->is_open ? NULL : find_user(exchange);
     exchange->user = user == NULL ? NULL : user_client_ref(user);
-    if (user == NULL && !route->is_open) {
+    /* A logout ends access and succeeds only once, so no share applies to it. */
+    if (exchange->is_excess && route->serve != serve_logout) {
+        exchange_fail(exchange, LAPSE_RESOURCE_EXHAUSTED, charge_report_excess(&exchange->charge, CONSOLE_SLOTS));
+    } else if (user == NULL && !route->is_open) {
         bool sso = exchange->console->sso != NULL;
         exchange_fail(
             exchange, LAPSE_UNAUTHENTICATED,
@@ -212,6 +215,23 @@ static void route_request(struct console_exchange *exchange, const char *method)
         serve_route(exchange, route, method);
     else
         exchange_fail(exchange, LAPSE_NOT_FOUND, "page not found; the console starts at /");
+}
+
+bool routes_identify(struct console_exchange *exchange)
+{
+    struct console *console = exchange->console;
+    bool is_identified = false;
+    CHECK(pthread_mutex_lock(&console->gate) == 0);
+    if (!console->closed && console->sso != NULL) {
+        const char *subject = sso_subject(console->sso, exchange);
+        is_identified = subject != NULL;
+        if (is_identified)
+            charge_init(&exchange->charge, &console->shares, subject);
+    } else if (!console->closed) {
+        is_identified = has_token(exchange);
+    }
+    CHECK(pthread_mutex_unlock(&console->gate) == 0);
+    return is_identified;
 }
 
 void routes_serve(struct console_exchange *exchange, const char *method)

@@ -10,6 +10,9 @@
 
 #include "client/integrations/console/exchange.h"
 
+/* Returns whether the headers of a new request identify a user. At a shared console, it assigns the request's charge
+ * to that user. routes_serve authenticates the request again, because the login can end while the body arrives. */
+bool routes_identify(struct console_exchange *exchange);
 /* Serves a complete request. */
 void routes_serve(struct console_exchange *exchange, const char *method);
 

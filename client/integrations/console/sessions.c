@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "client/point/limits.h"
 
-#define WORKERS 8
+#define WORKERS 16
 /* The time allowed for logging in at the issuer and returning to the console. */
 #define OPENED_MS (10LL * 60 * 1000)
 #define IDLE_TIMEOUT_MS (12LL * 3600 * 1000)
@@ -186,6 +186,8 @@ bool session_submit(struct console_session *session, void (*run)(struct worker_j
 {
     struct session_task *task = mem_calloc(1, sizeof *task);
     *task = (struct session_task){{.run = run}, session, exchange, code == NULL ? NULL : mem_strdup(code)};
+    /* A session has no subject until its login is complete. Logins thus have one share, and cannot delay renewals. */
+    task->job.owner = fair_queue_owner(slice_str(session->subject));
     if (exchange != NULL)
         exchange_wait(exchange);
     bool taken = worker_pool_submit(session->sessions->pool, &task->job);

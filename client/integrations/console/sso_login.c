@@ -202,7 +202,8 @@ struct user_client *sso_find(struct sso *sso, const struct console_exchange *exc
 
 const char *sso_subject(struct sso *sso, const struct console_exchange *exchange)
 {
-    return session_find(&sso->sessions, exchange)->subject;
+    const struct console_session *session = session_find(&sso->sessions, exchange);
+    return session == NULL ? NULL : session->subject;
 }
 
 void sso_record_password_request(struct sso *sso, const struct console_exchange *exchange)

@@ -25,7 +25,7 @@ void sso_maintain(struct sso *sso);
 
 /* Returns the user that the request's cookie identifies (borrowed), or NULL if the browser is not logged in. */
 struct user_client *sso_find(struct sso *sso, const struct console_exchange *exchange);
-/* Returns the name of the request's user (borrowed). The browser must be logged in. */
+/* Returns the name of the request's user (borrowed), or NULL if the browser is not logged in. */
 const char *sso_subject(struct sso *sso, const struct console_exchange *exchange);
 /* Records that the request's login may obtain a database password. The browser must be logged in. */
 void sso_record_password_request(struct sso *sso, const struct console_exchange *exchange);
