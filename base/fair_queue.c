@@ -52,10 +52,20 @@ void fair_queue_put_first(struct fair_queue *queue, uint32_t owner, struct fair_
         replace_first(queue, entry->next, entry);
 }
 
-static struct fair_entry *dequeue_first(struct fair_queue *queue, struct fair_entry *first)
+static void move_to_back(struct fair_queue *queue, struct fair_entry *first)
 {
     TAILQ_REMOVE(&queue->round_robin, first, in_round_robin);
     TAILQ_INSERT_TAIL(&queue->round_robin, first, in_round_robin);
+}
+
+void fair_queue_skip(struct fair_queue *queue)
+{
+    move_to_back(queue, fair_queue_peek(queue));
+}
+
+static struct fair_entry *dequeue_first(struct fair_queue *queue, struct fair_entry *first)
+{
+    move_to_back(queue, first);
     fair_queue_remove(queue, first);
     return first;
 }

@@ -39,6 +39,13 @@ uint32_t fair_queue_owner(struct slice name);
 void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry);
 /* Like fair_queue_put, but inserts the entry before the other entries of its owner, whose turn does not change. */
 void fair_queue_put_first(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry);
+/* Returns the next entry without removing it, or NULL. */
+static inline struct fair_entry *fair_queue_peek(const struct fair_queue *queue)
+{
+    return TAILQ_FIRST(&queue->round_robin);
+}
+/* Moves the owner of the next entry to the back. The queue must not be empty. */
+void fair_queue_skip(struct fair_queue *queue);
 /* Removes and returns the next entry. The queue must not be empty. */
 struct fair_entry *fair_queue_take(struct fair_queue *queue);
 /* Removes and returns the next entry for which `may` returns true, or returns NULL. `may` is called only with the first

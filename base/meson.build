@@ -36,6 +36,7 @@ base_lib = static_library('lapse-base', files(
   'text.c',
   'thread.c',
   'time_parse.c',
+  'turns.c',
   'url.c',
   'wire.c',
   'worker_pool.c',

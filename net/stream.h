@@ -33,6 +33,7 @@ struct stream_peer {
 };
 
 struct stream;
+struct turns;
 
 /* The owner's callbacks, set with stream_set_handler. NULL members are skipped. */
 struct stream_handler {
@@ -64,6 +65,10 @@ struct stream {
     const struct stream_ops *ops;
     struct stream_handler handler;
     void *owner; /* For use by the handler. */
+    /* The scheduler of the work for this peer, and the peer's owner in it (base/turns.h). They are set before on_open.
+     * `turns` is NULL if that work is never delayed. */
+    struct turns *turns;
+    uint32_t turn_owner;
 };
 
 static inline void stream_set_handler(struct stream *stream, struct stream_handler handler, void *owner)

@@ -60,11 +60,16 @@
 #define LIMIT_REFUSAL_BYTES 1536u
 /* Maximum number of stored denials that a node returns in one response to `lapse why`. */
 #define LIMIT_REFUSALS_FOUND 100u
-/* Maximum memory for one principal's list responses and queued reports, out of LIMIT_PAGES_HELD: sixty full pages. */
-#define LIMIT_PAGES_HELD_PER_PRINCIPAL (128ull * 1024 * 1024)
-/* Maximum memory of a node for list responses that are being built or that clients have not read, and for enforcement
- * points' reports that wait to enter the Raft log. */
-#define LIMIT_PAGES_HELD (512ull * 1024 * 1024)
+/* Minimum memory for the requests and responses of all clients, which otherwise get a quarter of a node's memory. */
+#define LIMIT_CLIENT_MEMORY_MIN (64ull * 1024 * 1024)
+/* Maximum memory for the requests and responses of all clients. */
+#define LIMIT_CLIENT_MEMORY_MAX (1024ull * 1024 * 1024)
+/* Memory that a principal may use even if other principals have used up the memory for clients. */
+#define LIMIT_PRINCIPAL_MEMORY_MIN (128u * 1024)
+/* Memory that a connection may use even if its principal has exceeded its share. */
+#define LIMIT_CONNECTION_MEMORY_MIN (32u * 1024)
+/* Size up to which a response is delivered even if its principal has exceeded its share. */
+#define LIMIT_SMALL_RESPONSE_BYTES (4u * 1024)
 /* Size at which a node ends a page of a list and returns a token for the next page. It is far enough below
  * LIMIT_MESSAGE_OUT that the last grant always fits. */
 #define LIMIT_PAGE_BYTES (LIMIT_MESSAGE_OUT / 2)

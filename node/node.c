@@ -209,8 +209,6 @@ static struct admission_limits limits_of(const struct config *config)
     return (struct admission_limits){.connections_max = config->connections_max,
                                      .connections_per_principal = config->connections_per_principal,
                                      .calls_per_principal = config->calls_per_principal,
-                                     .held_max = LIMIT_PAGES_HELD,
-                                     .held_per_principal = LIMIT_PAGES_HELD_PER_PRINCIPAL,
                                      .requests_per_second = config->requests_per_second};
 }
 

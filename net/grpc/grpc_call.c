@@ -39,6 +39,15 @@ struct grpc_call *grpc_call_new(struct grpc_connection *connection, int32_t stre
     return call;
 }
 
+void grpc_call_count_memory(struct grpc_call *call)
+{
+    size_t bytes = sizeof *call + call->inbox.body.capacity + grpc_outbox_memory(&call->outbox);
+    if (call->http != NULL)
+        bytes += sizeof *call->http + call->http->body.capacity + call->http->header_bytes;
+    call->connection->call_bytes = call->connection->call_bytes - call->counted_bytes + bytes;
+    call->counted_bytes = bytes;
+}
+
 /* Calls the application's on_close, at most once. */
 static void notify_closed(struct grpc_call *call)
 {
@@ -54,6 +63,7 @@ void grpc_call_clear(struct grpc_call *call)
     CHECK(call->connection->queued_bytes >= call->outbox.bytes);
     call->connection->queued_bytes -= call->outbox.bytes;
     grpc_outbox_clear(&call->outbox);
+    grpc_call_count_memory(call);
 }
 
 void grpc_call_free(struct grpc_call *call)
@@ -71,6 +81,7 @@ void grpc_call_free(struct grpc_call *call)
     grpc_http_free(call);
     LIST_REMOVE(call, link);
     connection->n_calls--;
+    connection->call_bytes -= call->counted_bytes;
     free(call->status_text);
     free(call->status_details);
     free(call);
@@ -255,6 +266,9 @@ bool grpc_call_queue(struct grpc_call *call, struct blob *message)
     size_t before = call->outbox.bytes;
     grpc_outbox_push(&call->outbox, message);
     call->connection->queued_bytes += call->outbox.bytes - before;
+    grpc_call_count_memory(call);
+    if (call->connection->handler.on_memory != NULL)
+        call->connection->handler.on_memory(call->connection);
     increment_counter(&grpc_server_counters.messages_out);
     bool more = call->outbox.bytes < call->connection->limits.call_queue_max;
     call->wants_writable = !more;
@@ -309,6 +323,7 @@ void grpc_call_on_data_sent(struct grpc_call *call, size_t len)
 {
     struct grpc_connection *connection = call->connection;
     connection->queued_bytes -= len;
+    grpc_call_count_memory(call);
     call->progress_ms = h2_now(&connection->h2);
     if (call->bytes_before_probe > len) {
         call->bytes_before_probe -= len;

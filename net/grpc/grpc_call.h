@@ -32,6 +32,7 @@ struct grpc_connection {
     uint32_t n_calls;
     size_t queued_bytes; /* Total size of the unsent output of all calls. */
     uint64_t body_bytes; /* Total size of the incomplete bodies of plain HTTP requests. */
+    size_t call_bytes;   /* The sum of the calls' `counted_bytes`. */
     int64_t opened_ms;
     int64_t shutdown_at_ms; /* INT64_MAX unless the connection is shutting down. */
     bool has_settings;      /* The client's first SETTINGS frame has arrived. */
@@ -70,6 +71,7 @@ struct grpc_call {
     int64_t deadline_ms; /* INT64_MAX if there is no deadline. */
     struct grpc_inbox inbox;
     struct grpc_outbox outbox;
+    size_t counted_bytes;      /* The call's memory at the last grpc_call_count_memory. */
     size_t bytes_before_probe; /* Number of queued bytes that the probe with `probe_token` waits for, or 0. */
     uint32_t probe_token;
     struct grpc_http *http; /* State of a plain HTTP call (grpc_http.h), or NULL for gRPC. */
@@ -83,6 +85,8 @@ struct grpc_call {
 struct grpc_call *grpc_call_new(struct grpc_connection *connection, int32_t stream_id);
 /* Frees the call after its stream or its connection has closed. */
 void grpc_call_free(struct grpc_call *call);
+/* Updates the connection's total after the call's buffers may have changed. */
+void grpc_call_count_memory(struct grpc_call *call);
 
 /* Input handlers, in the order in which HTTP/2 calls them. */
 void grpc_call_on_header(struct grpc_call *call, struct slice name, struct slice value);

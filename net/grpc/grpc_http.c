@@ -25,8 +25,9 @@ static struct grpc_http *get_or_create_http(struct grpc_call *call)
     return call->http;
 }
 
-static const char *copy_text(struct slice text)
+static const char *copy_text(struct grpc_http *http, struct slice text)
 {
+    http->header_bytes += text.len + 1;
     char *copy = mem_calloc(1, text.len + 1);
     memcpy(copy, text.data, text.len);
     return copy;
@@ -38,7 +39,8 @@ void grpc_http_on_path(struct grpc_call *call, struct slice path)
     if (mark == NULL)
         return;
     size_t len = (size_t)(mark - path.data);
-    get_or_create_http(call)->request.query = copy_text(slice_of(mark + 1, path.len - len - 1));
+    struct grpc_http *http = get_or_create_http(call);
+    http->request.query = copy_text(http, slice_of(mark + 1, path.len - len - 1));
     call->method = grpc_call_find_method(call->connection, slice_of(path.data, len));
 }
 
@@ -50,7 +52,7 @@ void grpc_http_on_header(struct grpc_call *call, struct slice name, struct slice
         if (!slice_equal(name, slice_str(transcoder->headers[i])))
             continue;
         const char **stored = &get_or_create_http(call)->request.headers[i];
-        *stored = *stored == NULL ? copy_text(value) : *stored;
+        *stored = *stored == NULL ? copy_text(call->http, value) : *stored;
         return;
     }
 }

@@ -13,6 +13,7 @@
 struct grpc_http {
     struct grpc_http_request request;
     struct buf body;
+    size_t header_bytes; /* Size of the copies of the query and the headers. */
     int64_t alive_ms;    /* For a stream, the time of the next keepalive check. */
     max_align_t state[]; /* Per-call state of the transcoder. */
 };

@@ -58,6 +58,12 @@ void grpc_outbox_push(struct grpc_outbox *outbox, struct blob *message)
     outbox->bytes += prefix_size(outbox) + message->len;
 }
 
+size_t grpc_outbox_memory(const struct grpc_outbox *outbox)
+{
+    return outbox->bytes + outbox->sent + outbox->count * sizeof(struct blob) +
+           outbox->capacity * sizeof(struct blob *);
+}
+
 /* Returns up to `max` contiguous bytes to send, or an empty slice if there are none. The result may point into the
  * scratch buffer `prefix`. */
 static struct slice next_bytes(const struct grpc_outbox *outbox, size_t max, uint8_t prefix[GRPC_PREFIX_SIZE])

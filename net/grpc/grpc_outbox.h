@@ -29,5 +29,7 @@ void grpc_outbox_clear(struct grpc_outbox *outbox);
 void grpc_outbox_push(struct grpc_outbox *outbox, struct blob *message);
 /* Writes a DATA frame to `h2`: nghttp2's frame `header`, and the next `len` bytes of the outbox. */
 void grpc_outbox_send(struct grpc_outbox *outbox, struct h2 *h2, const uint8_t *header, size_t len);
+/* Returns the size in bytes of the queued messages. A message counts in full until its last byte is sent. */
+size_t grpc_outbox_memory(const struct grpc_outbox *outbox);
 
 #endif

@@ -89,6 +89,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         grpc_call_on_headers_done(call);
     if (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)
         grpc_call_on_half_close(call);
+    grpc_call_count_memory(call);
     return 0;
 }
 
@@ -97,8 +98,10 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream
 {
     struct grpc_call *call = call_of(session, stream_id);
     (void)flags, (void)user_data;
-    if (call != NULL)
-        grpc_call_on_data(call, slice_of(data, len));
+    if (call == NULL)
+        return 0;
+    grpc_call_on_data(call, slice_of(data, len));
+    grpc_call_count_memory(call);
     return 0;
 }
 
@@ -241,6 +244,13 @@ static void on_refusal(enum h2_refusal refusal)
     }
 }
 
+static void on_progress(struct h2 *h2)
+{
+    struct grpc_connection *connection = of_h2(h2);
+    if (connection->handler.on_memory != NULL)
+        connection->handler.on_memory(connection);
+}
+
 static const struct h2_role server_role = {
     .set_callbacks = set_callbacks,
     .on_open = on_open,
@@ -250,6 +260,7 @@ static const struct h2_role server_role = {
     .on_freed = on_freed,
     .on_refusal = on_refusal,
     .on_frame_sent = on_frame_sent,
+    .on_progress = on_progress,
 };
 
 static void apply_default(uint32_t *limit, uint32_t value)
@@ -335,4 +346,14 @@ struct stream *grpc_connection_stream(const struct grpc_connection *connection)
 uint32_t grpc_connection_calls(const struct grpc_connection *connection)
 {
     return connection->n_calls;
+}
+
+size_t grpc_connection_memory(const struct grpc_connection *connection)
+{
+    return connection->call_bytes + connection->h2.session_bytes + connection->h2.input.capacity;
+}
+
+void grpc_connection_set_urgent(struct grpc_connection *connection, bool is_urgent)
+{
+    connection->h2.is_urgent = is_urgent;
 }

@@ -3,7 +3,7 @@
  *
  * A connection runs on a struct stream and has a table of methods. Each request becomes a `struct grpc_call`, to which
  * the application responds with messages and one status. Everything runs on the thread of one event loop. Except for
- * grpc_call_flush, no function runs a callback on its caller's stack.
+ * grpc_call_flush, no function runs a callback other than on_memory on its caller's stack.
  *
  * The limits below protect against hostile peers: header bombs, floods of PING, SETTINGS, PRIORITY, empty DATA and
  * RST_STREAM frames, stalled streams, oversized or compressed messages, and too many calls. */
@@ -72,6 +72,9 @@ struct grpc_server_handler {
                    int64_t took_us);
     /* Handles requests that are not gRPC. If it is NULL, they are rejected. */
     const struct grpc_transcoder *transcoder;
+    /* Reports that grpc_connection_memory may have changed. It also runs within each function that queues a message. It
+     * may close the connection, but must not use its calls. */
+    void (*on_memory)(struct grpc_connection *connection);
 };
 
 /* Serves gRPC on `stream`, which it takes over. The `n` entries of `methods` are borrowed for the lifetime of the
@@ -85,6 +88,10 @@ const struct stream_peer *grpc_connection_peer(const struct grpc_connection *con
  * on_close. */
 struct stream *grpc_connection_stream(const struct grpc_connection *connection);
 uint32_t grpc_connection_calls(const struct grpc_connection *connection);
+/* Returns the size in bytes of the connection's calls, their buffers and the state of HTTP/2, without the stream. */
+size_t grpc_connection_memory(const struct grpc_connection *connection);
+/* Sets whether the connection's output is sent without waiting for a turn (base/turns.h). */
+void grpc_connection_set_urgent(struct grpc_connection *connection, bool is_urgent);
 /* Shuts down gracefully: sends GOAWAY, refuses new calls, and closes the connection when the open calls have finished
  * or after `grace_ms`. A later call can shorten the grace period. */
 void grpc_connection_shutdown(struct grpc_connection *connection, uint32_t grace_ms);

@@ -9,6 +9,7 @@
  * no work, so it is charged to the frame budget. */
 #include "net/http2/h2.h"
 
+#include <malloc.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 
 /* Output is collected on the stack and passed to the stream in pieces of this size, so an idle connection has no output
  * buffer. */
@@ -114,23 +116,19 @@ static bool carries_payload(uint8_t type, uint8_t flags, size_t length)
     return type == NGHTTP2_HEADERS || type == NGHTTP2_CONTINUATION;
 }
 
-/* Charges the frames that begin in `bytes` to the budget. The frame headers are parsed here because nghttp2 silently
- * skips some frames (unknown types, DATA on closed streams) that still cost work. Returns false if the budget is
- * exhausted. */
-static bool count_frames(struct h2 *h2, struct slice bytes)
+/* Removes the bytes up to the end of the current frame from `bytes`, and charges a new frame to the budget. The frame
+ * headers are parsed here because nghttp2 silently skips some frames (unknown types, DATA on closed streams) that still
+ * cost work. Returns false if the budget is exhausted. */
+static bool scan_frame(struct h2 *h2, struct slice *bytes)
 {
     const uint8_t *header = h2->frame_header;
-    while (bytes.len > 0) {
-        if (h2->skip > 0) {
-            size_t n = bytes.len < h2->skip ? bytes.len : h2->skip;
-            bytes = slice_of(bytes.data + n, bytes.len - n);
-            h2->skip -= n;
-            continue;
-        }
-        h2->frame_header[h2->frame_header_len++] = bytes.data[0];
-        bytes = slice_of(bytes.data + 1, bytes.len - 1);
+    if (h2->skip == 0) {
+        const size_t n = min_u64(bytes->len, H2_FRAME_HEADER_SIZE - h2->frame_header_len);
+        memcpy(h2->frame_header + h2->frame_header_len, bytes->data, n);
+        *bytes = slice_of(bytes->data + n, bytes->len - n);
+        h2->frame_header_len += (uint8_t)n;
         if (h2->frame_header_len < H2_FRAME_HEADER_SIZE)
-            continue;
+            return true;
         h2->frame_header_len = 0;
         h2->skip = (size_t)header[0] << 16 | (size_t)header[1] << 8 | header[2];
         h2->last_frame_ms = h2_now(h2);
@@ -139,6 +137,9 @@ static bool count_frames(struct h2 *h2, struct slice bytes)
             h2_count_frame(h2) != 0)
             return false;
     }
+    const size_t n = min_u64(bytes->len, h2->skip);
+    *bytes = slice_of(bytes->data + n, bytes->len - n);
+    h2->skip -= n;
     return true;
 }
 
@@ -250,15 +251,20 @@ static void collect_output(struct h2 *h2)
     h2->output = NULL;
 }
 
-static void on_deferred(uv_idle_t *idle)
+static bool takes_turns(const struct h2 *h2)
 {
-    h2_run_deferred(CONTAINER_OF(idle, struct h2, deferred));
+    return h2->server && h2->stream->turns != NULL;
 }
 
-void h2_run_deferred(struct h2 *h2)
+static void report_progress(struct h2 *h2)
 {
-    if (h2->state == H2_DOWN || !uv_is_active((uv_handle_t *)&h2->deferred))
-        return;
+    if (h2->role->on_progress != NULL)
+        h2->role->on_progress(h2);
+}
+
+static void run_output_turn(struct turn *turn)
+{
+    struct h2 *h2 = CONTAINER_OF(turn, struct h2, output_turn);
     CHECK(uv_idle_stop(&h2->deferred) == 0);
     if (h2->state == H2_OPENING)
         return;
@@ -269,6 +275,7 @@ void h2_run_deferred(struct h2 *h2)
             (void)lapse_fail(&h2->close_reason, LAPSE_INTERNAL, "cannot send GOAWAY");
     }
     collect_output(h2);
+    report_progress(h2);
     /* Close the stream once the last stream after a GOAWAY has finished, or once either h2_end or nghttp2 has
      * terminated the session. */
     if ((!nghttp2_session_want_read(h2->session) && !nghttp2_session_want_write(h2->session)) ||
@@ -277,6 +284,25 @@ void h2_run_deferred(struct h2 *h2)
         h2->goaway_due = false;
         stream_close(h2->stream, NULL);
     }
+}
+
+void h2_run_deferred(struct h2 *h2)
+{
+    if (h2->state == H2_DOWN || (!uv_is_active((uv_handle_t *)&h2->deferred) && !turn_is_waiting(&h2->output_turn)))
+        return;
+    turns_cancel(h2->stream->turns, &h2->output_turn);
+    run_output_turn(&h2->output_turn);
+}
+
+static void on_deferred(uv_idle_t *idle)
+{
+    struct h2 *h2 = CONTAINER_OF(idle, struct h2, deferred);
+    if (h2->is_urgent || !takes_turns(h2)) {
+        h2_run_deferred(h2);
+        return;
+    }
+    CHECK(uv_idle_stop(&h2->deferred) == 0);
+    turns_run(h2->stream->turns, h2->stream->turn_owner, &h2->output_turn);
 }
 
 void h2_wake(struct h2 *h2)
@@ -347,16 +373,13 @@ static void on_stream_open(struct stream *stream, const struct stream_peer *peer
     h2->role->on_open(h2);
 }
 
-static void on_stream_data(struct stream *stream, struct slice bytes)
+/* Passes the bytes up to the end of the current frame to nghttp2, and removes them from `bytes`. */
+static void receive_frame(struct h2 *h2, struct slice *bytes)
 {
-    struct h2 *h2 = stream->owner;
-    close_after_pause(h2);
-    if (h2->state != H2_OPEN)
+    const uint8_t *start = bytes->data;
+    if (!scan_frame(h2, bytes))
         return;
-    h2->last_input_ms = h2_now(h2);
-    if (!count_frames(h2, bytes))
-        return;
-    ssize_t taken = nghttp2_session_mem_recv(h2->session, bytes.data, bytes.len);
+    const ssize_t taken = nghttp2_session_mem_recv(h2->session, start, (size_t)(bytes->data - start));
     h2_wake(h2);
     if (taken == NGHTTP2_ERR_FLOODED) {
         (void)h2_refuse(h2, H2_REFUSED_FLOOD, "frames without reading the responses");
@@ -365,6 +388,47 @@ static void on_stream_data(struct stream *stream, struct slice bytes)
         h2_end(h2, NGHTTP2_PROTOCOL_ERROR, LAPSE_UNAVAILABLE, "closed because the peer sent invalid HTTP/2: %s",
                nghttp2_strerror((int)taken));
     }
+}
+
+/* Queues the rest of the input for a later turn if the current turn has no time left. Returns whether it did. */
+static bool defer_input(struct h2 *h2, struct slice rest)
+{
+    struct stream *stream = h2->stream;
+    turns_measure(stream->turns);
+    if (turns_have_time(stream->turns))
+        return false;
+    const lapse_result appended = buf_append(&h2->input, rest.data, rest.len);
+    CHECK(lapse_is_ok(appended));
+    stream_pause_reading(stream, true);
+    turns_queue(stream->turns, stream->turn_owner, &h2->input_turn);
+    return true;
+}
+
+static void on_stream_data(struct stream *stream, struct slice bytes)
+{
+    struct h2 *h2 = stream->owner;
+    CHECK(h2->input.len == 0);
+    close_after_pause(h2);
+    if (h2->state != H2_OPEN)
+        return;
+    h2->last_input_ms = h2_now(h2);
+    while (bytes.len > 0 && h2->state == H2_OPEN) {
+        receive_frame(h2, &bytes);
+        /* One TLS record can complete a hundred large requests, so a turn may end after any frame. */
+        if (bytes.len > 0 && takes_turns(h2) && defer_input(h2, bytes))
+            break;
+    }
+    report_progress(h2);
+}
+
+static void run_input_turn(struct turn *turn)
+{
+    struct h2 *h2 = CONTAINER_OF(turn, struct h2, input_turn);
+    struct buf input = h2->input;
+    buf_init(&h2->input, SIZE_MAX);
+    stream_pause_reading(h2->stream, false);
+    on_stream_data(h2->stream, buf_slice(&input));
+    buf_free(&input);
 }
 
 static void on_stream_drain(struct stream *stream)
@@ -384,6 +448,9 @@ static void on_stream_close(struct stream *stream, const struct lapse_error *cau
 {
     struct h2 *h2 = stream->owner;
     h2->state = H2_DOWN;
+    turns_cancel(stream->turns, &h2->input_turn);
+    turns_cancel(stream->turns, &h2->output_turn);
+    buf_free(&h2->input);
     if (h2->close_reason.code == LAPSE_OK)
         h2->close_reason = *cause;
     h2->role->on_down(h2);
@@ -425,22 +492,32 @@ static void *allocate_mapped(struct h2 *h2, size_t size)
     return h2->mapping + begin;
 }
 
+/* Counts a new block of the heap, which may be NULL, and returns it. */
+static void *count_block(struct h2 *h2, void *block)
+{
+    h2->session_bytes += malloc_usable_size(block);
+    return block;
+}
+
 static void *memory_alloc(size_t size, void *h2)
 {
     void *block = allocate_mapped(h2, size);
-    return block != NULL ? block : malloc(size);
+    return block != NULL ? block : count_block(h2, malloc(size));
 }
 
-static void memory_free(void *block, void *h2)
+static void memory_free(void *block, void *user_data)
 {
-    if (!is_mapped(h2, block))
-        free(block);
+    struct h2 *h2 = user_data;
+    if (is_mapped(h2, block))
+        return;
+    h2->session_bytes -= malloc_usable_size(block);
+    free(block);
 }
 
 static void *memory_calloc(size_t count, size_t size, void *h2)
 {
     void *block = count == 1 ? allocate_mapped(h2, size) : NULL;
-    return block != NULL ? block : calloc(count, size);
+    return block != NULL ? block : count_block(h2, calloc(count, size));
 }
 
 static void *memory_realloc(void *block, size_t size, void *user_data)
@@ -448,10 +525,14 @@ static void *memory_realloc(void *block, size_t size, void *user_data)
     struct h2 *h2 = user_data;
     if (block == NULL)
         return memory_alloc(size, h2);
-    if (!is_mapped(h2, block))
-        return realloc(block, size);
+    if (!is_mapped(h2, block)) {
+        const size_t old_size = malloc_usable_size(block);
+        void *resized = realloc(block, size);
+        h2->session_bytes -= resized != NULL ? old_size : 0;
+        return count_block(h2, resized);
+    }
     size_t remaining = (size_t)(h2->mapping + MAPPING_BYTES - (uint8_t *)block);
-    void *moved = malloc(size);
+    void *moved = count_block(h2, malloc(size));
     return moved == NULL ? NULL : memcpy(moved, block, size < remaining ? size : remaining);
 }
 
@@ -515,7 +596,10 @@ void h2_init(struct h2 *h2, uv_loop_t *loop, struct stream *stream, const struct
         .running_ms = clock_boot_ms(),
         .last_input_ms = -1,
         .timer_at_ms = INT64_MAX,
+        .input_turn.run = run_input_turn,
+        .output_turn.run = run_output_turn,
     };
+    buf_init(&h2->input, SIZE_MAX);
     int64_t now_ms = h2_now(h2);
     /* The burst allows all streams to be reset at once, as happens when their calls share a deadline. */
     h2_budget_init(&h2->frames, config->frames_per_second, config->frames_per_second, now_ms);

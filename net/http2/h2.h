@@ -5,7 +5,7 @@
  *
  * The loop runs the deferred step after input or submissions, before it blocks again. The step runs the deferred
  * callbacks and then collects all output, so a fan-out costs one write per connection. One timer serves all deadlines
- * of a connection.
+ * of a connection. On a server whose stream has a scheduler, each frame and the deferred step may wait for a turn.
  *
  *   opening --> open --> ending --> down --> freed
  *       \_________________/ \________/
@@ -18,6 +18,7 @@
 #include <nghttp2/nghttp2.h>
 #include <uv.h>
 
+#include "base/turns.h"
 #include "net/http2/h2_budget.h"
 #include "net/stream.h"
 
@@ -45,6 +46,8 @@ struct h2_role {
     void (*on_refusal)(enum h2_refusal refusal); /* May be NULL. */
     /* Reports that a frame was sent. The callback must not send output synchronously. */
     void (*on_frame_sent)(struct h2 *h2, const nghttp2_frame *frame);
+    /* Reports that input or output was processed, which may have changed the use of memory. May be NULL. */
+    void (*on_progress)(struct h2 *h2);
 };
 
 struct h2_config {
@@ -65,6 +68,7 @@ struct h2 {
     nghttp2_session *session;
     uint8_t *mapping; /* Memory mapping for the session, or NULL. */
     uint32_t mapping_used;
+    size_t session_bytes; /* Heap memory that nghttp2 has allocated. */
     const struct h2_role *role;
     enum h2_state state;
     bool server;
@@ -83,6 +87,9 @@ struct h2 {
     int64_t timer_at_ms;
     uint32_t pause_timeout_ms;
     int64_t running_ms; /* Boot time at which the event loop last served this connection. */
+    struct buf input;   /* Frames that wait for `input_turn`. The stream is paused meanwhile. */
+    struct turn input_turn, output_turn;
+    bool is_urgent; /* The deferred step never waits for a turn. */
     uv_idle_t deferred;
     uv_timer_t timer;
     struct lapse_error close_reason; /* The first reason for closing. */

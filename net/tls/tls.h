@@ -177,6 +177,18 @@ int tls_stream_socket(const struct stream *stream);
  * must apply its own limits to it. */
 void tls_stream_mark_known(struct stream *stream);
 
+/* Returns the size in bytes of the stream's buffers, including those of its socket. Measuring the socket takes a system
+ * call, so an earlier measurement is reused unless `is_exact` is set or much output has followed. Once a stream has
+ * been measured, closing it discards a backlog in its socket, which would otherwise outlive its owner's accounting. */
+size_t tls_stream_measure_memory(struct stream *stream, bool is_exact);
+/* Closes the stream without sending its queued output or waiting for the peer. on_close follows with `cause`. */
+void tls_stream_reset(struct stream *stream, const struct lapse_error *cause);
+
+/* Returns the scheduler that the streams of a loop share, so that other work for their peers can use it too. The caller
+ * must release it on the loop's thread, when none of its own turns is waiting. */
+struct turns *tls_turns_acquire(uv_loop_t *loop);
+void tls_turns_release(struct turns *turns);
+
 /* Starts connecting to `host`, which is a name or an address, and reports the outcome through on_open or on_close.
  * `expect` is the principal that the server must have, or a prefix followed by "*". With NULL, any node of the trust
  * domain (a path under lapse/node/) is accepted. */

@@ -17,6 +17,7 @@
 #include "base/check.h"
 #include "base/fair_queue.h"
 #include "base/hash_table.h"
+#include "base/turns.h"
 #include "net/peer_network.h"
 #include "net/tls/tls_proxy_protocol.h"
 
@@ -134,8 +135,11 @@ struct tls_stream {
 
     bool dirty;
     TAILQ_ENTRY(tls_stream) dirty_entry;
-    uint32_t queue_owner; /* The stream's key in the round-robin queue: a hash of the peer's principal. */
-    struct fair_entry queue_entry;
+    struct turn input_turn;
+
+    /* The latest measurement of the socket's buffers, and the value of `submitted` at that time. */
+    bool is_measured;
+    size_t socket_bytes, submitted_at_measurement;
 };
 
 TAILQ_HEAD(tls_stream_list, tls_stream);
@@ -182,10 +186,9 @@ struct tls_loop {
     uv_idle_t idle;
     unsigned handles;
     struct tls_stream_list dirty;
-    struct fair_queue queue; /* Non-urgent streams whose input did not fit into the time budget of a loop iteration. */
-    uint64_t iteration;      /* Number of the current loop iteration. */
-    uint64_t read_ns;        /* Time spent on the input of non-urgent streams in this loop iteration. */
-    unsigned accepts;        /* Accepts that are still allowed in this loop iteration. */
+    struct turns turns; /* Schedules all work for the peers of non-urgent streams. */
+    uint64_t iteration; /* Number of the current loop iteration. */
+    unsigned accepts;   /* Accepts that are still allowed in this loop iteration. */
     struct tls_handshakes handshakes;
     TAILQ_HEAD(, tls_listener) listeners; /* Listeners with a connection that waits to be accepted. */
     uv_timer_t accept_retry; /* Wakes the loop to check whether a slot for a pending connection has become free. */
@@ -226,8 +229,6 @@ bool tls_listener_try_accept(struct tls_listener *listener);
 struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity, const struct tls_settings *settings,
                                   bool server);
 void tls_stream_service(struct tls_stream *stream);
-/* Processes a stream that has been taken from the loop's queue. */
-void tls_stream_process(struct tls_stream *stream);
 /* Passes the buffered input of an accepted stream to OpenSSL's handshake. */
 void tls_stream_step_handshake(struct tls_stream *stream);
 /* Starts the handshake once the TCP connection is established. */

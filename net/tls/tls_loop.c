@@ -10,14 +10,12 @@
  * later prepare and check handles, and from outside the loop.
  *
  * The amount of input is a poor measure of the work that it causes, because a few KiB may contain a thousand messages.
- * The same loop may also send a leader's heartbeats. Reading therefore has a time budget per iteration, which all
- * streams share. When it is exhausted, streams with remaining input are queued. Each CHECK resets the budget and serves
- * the queue first, round-robin by principal regardless of its number of connections. A connection that closes uses up
- * the rest of the budget, because it may end a hundred calls and all connections of a process close at once. The
- * cluster's own streams are urgent and exempt from the budget.
+ * The same loop may also send a leader's heartbeats. Input is therefore processed in turns (base/turns.h), which
+ * each CHECK serves first. A connection that closes uses up the rest of the iteration's time budget, because it may end
+ * a hundred calls and all connections of a process close at once. The cluster's own streams are urgent and exempt.
  *
  * Handshakes cost more than messages, and a burst of them must not make connected clients lose their leases. Each CHECK
- * therefore runs only a few handshake steps, after it has served the queue (tls_handshakes.c). */
+ * therefore runs only a few handshake steps, after it has served the turns (tls_handshakes.c). */
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
@@ -48,9 +46,9 @@ static void serve_marked(struct tls_loop *loop)
         stream->dirty = false;
         tls_stream_service(stream);
     }
-    if (tls_handshakes_are_waiting(&loop->handshakes))
+    if (tls_handshakes_are_waiting(&loop->handshakes) || turns_are_waiting(&loop->turns))
         CHECK(uv_idle_start(&loop->idle, on_idle) == 0);
-    else if (TAILQ_EMPTY(&loop->dirty) && fair_queue_is_empty(&loop->queue))
+    else if (TAILQ_EMPTY(&loop->dirty))
         CHECK(uv_idle_stop(&loop->idle) == 0);
 }
 
@@ -76,10 +74,8 @@ static void on_check(uv_check_t *check)
     }
     if (TAILQ_EMPTY(&loop->listeners))
         CHECK(uv_timer_stop(&loop->accept_retry) == 0);
-    loop->read_ns = 0;
-    while (!fair_queue_is_empty(&loop->queue) && loop->read_ns < LIMIT_ITERATION_NS)
-        tls_stream_process(CONTAINER_OF(fair_queue_take(&loop->queue), struct tls_stream, queue_entry));
-    tls_handshakes_serve(&loop->handshakes, loop->read_ns >= LIMIT_ITERATION_NS);
+    turns_serve(&loop->turns);
+    tls_handshakes_serve(&loop->handshakes, !turns_have_time(&loop->turns));
     serve_marked(loop);
 }
 
@@ -91,7 +87,7 @@ static struct tls_loop *loop_new(uv_loop_t *uv)
     loop->accepts = LIMIT_ACCEPTS;
     TAILQ_INIT(&loop->listeners);
     TAILQ_INIT(&loop->dirty);
-    fair_queue_init(&loop->queue);
+    turns_init(&loop->turns);
     tls_handshakes_init(&loop->handshakes);
     /* A record adds at most 22 bytes to its plaintext. The size of a handshake flight is bounded by this side's
      * certificate chain. */
@@ -138,11 +134,21 @@ void tls_loop_put(struct tls_loop *loop)
     CHECK(pthread_mutex_unlock(&registry_lock) == 0);
     if (!last)
         return;
-    CHECK(TAILQ_EMPTY(&loop->dirty) && fair_queue_is_empty(&loop->queue));
+    CHECK(TAILQ_EMPTY(&loop->dirty) && !turns_are_waiting(&loop->turns));
     uv_close((uv_handle_t *)&loop->prepare, on_closed);
     uv_close((uv_handle_t *)&loop->check, on_closed);
     uv_close((uv_handle_t *)&loop->idle, on_closed);
     uv_close((uv_handle_t *)&loop->accept_retry, on_closed);
+}
+
+struct turns *tls_turns_acquire(uv_loop_t *loop)
+{
+    return &tls_loop_get(loop)->turns;
+}
+
+void tls_turns_release(struct turns *turns)
+{
+    tls_loop_put(CONTAINER_OF(turns, struct tls_loop, turns));
 }
 
 void tls_loop_mark(struct tls_stream *stream)
@@ -158,9 +164,7 @@ void tls_loop_mark(struct tls_stream *stream)
 void tls_loop_queue(struct tls_stream *stream)
 {
     struct tls_loop *loop = stream->loop;
-    if (stream->queue_entry.is_queued)
-        return;
-    fair_queue_put(&loop->queue, stream->queue_owner, &stream->queue_entry);
+    turns_queue(&loop->turns, stream->stream.turn_owner, &stream->input_turn);
     CHECK(uv_idle_start(&loop->idle, on_idle) == 0);
 }
 
@@ -183,11 +187,11 @@ void tls_loop_cancel_accept(struct tls_listener *listener)
 
 bool tls_loop_has_time(const struct tls_stream *stream)
 {
-    return stream->settings.urgent || stream->loop->read_ns < LIMIT_ITERATION_NS;
+    return stream->settings.urgent || turns_have_time(&stream->loop->turns);
 }
 
 void tls_loop_exhaust_budget(struct tls_stream *stream)
 {
-    if (tls_loop_has_time(stream) && !stream->settings.urgent)
-        stream->loop->read_ns = LIMIT_ITERATION_NS;
+    if (!stream->settings.urgent)
+        turns_exhaust(&stream->loop->turns);
 }

@@ -9,6 +9,7 @@
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
+#include <linux/sock_diag.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,9 +27,42 @@
 /* Maximum interval between checks of the peer certificate's expiry. The check is repeated because the wall clock may be
  * stepped. */
 #define EXPIRY_CHECK_MS_MAX (60 * 1000)
+/* Amount of output after which the socket's buffers are measured again. */
+#define MEASURE_AFTER_BYTES (32u * 1024)
 
 static void arm_timer(struct tls_stream *stream);
 static void set_reading(struct tls_stream *stream);
+
+/* --- Memory ------------------------------------------------------------------------------------------------------- */
+
+static size_t measure_socket(const struct tls_stream *stream)
+{
+    uint32_t values[SK_MEMINFO_VARS] = {0};
+    (void)getsockopt(tls_stream_socket(&stream->stream), SOL_SOCKET, SO_MEMINFO, values, &(socklen_t){sizeof values});
+    return (size_t)values[SK_MEMINFO_WMEM_QUEUED] + values[SK_MEMINFO_RMEM_ALLOC];
+}
+
+size_t tls_stream_measure_memory(struct stream *stream, bool is_exact)
+{
+    struct tls_stream *tls = (struct tls_stream *)stream;
+    const size_t new_output = tls->submitted - tls->submitted_at_measurement;
+    const bool is_socket_empty = new_output == 0 && tls->socket_bytes == 0 && tls->reading;
+    tls->is_measured = true;
+    if (is_exact ? !is_socket_empty : new_output >= MEASURE_AFTER_BYTES) {
+        tls->socket_bytes = measure_socket(tls);
+        tls->submitted_at_measurement = tls->submitted;
+    }
+    return tls->socket_bytes + tls->held.capacity + tls->plain.capacity +
+           uv_stream_get_write_queue_size((const uv_stream_t *)&tls->tcp);
+}
+
+/* Makes the close of the socket a reset if the kernel would otherwise keep more than the last record. */
+static void discard_backlog(const struct tls_stream *stream)
+{
+    const struct linger reset = {.l_onoff = 1, .l_linger = 0};
+    if (measure_socket(stream) > TLS_RECORD_BYTES)
+        (void)setsockopt(tls_stream_socket(&stream->stream), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+}
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */
 
@@ -43,7 +77,7 @@ static void tls_stream_handle_closed(struct tls_stream *stream)
     if (stream->dirty)
         TAILQ_REMOVE(&stream->loop->dirty, stream, dirty_entry);
     stream->dirty = false;
-    fair_queue_remove(&stream->loop->queue, &stream->queue_entry);
+    turns_cancel(&stream->loop->turns, &stream->input_turn);
     SSL_free(stream->ssl);
     tls_dial_free(stream->dial);
     free(stream->proxy_header);
@@ -62,6 +96,8 @@ static void on_handle_closed(uv_handle_t *handle)
 static void close_handles(struct tls_stream *stream)
 {
     CHECK(stream->state != TLS_CLOSED);
+    if (stream->is_measured)
+        discard_backlog(stream);
     stream->state = TLS_CLOSED;
     tls_pending_remove(stream);
     tls_handshakes_remove(stream);
@@ -85,6 +121,11 @@ void tls_stream_abort(struct tls_stream *stream, enum lapse_code code, const cha
         (void)lapse_fail(&stream->close_reason, code, "%s", message);
     }
     close_handles(stream);
+}
+
+void tls_stream_reset(struct stream *stream, const struct lapse_error *cause)
+{
+    tls_stream_abort((struct tls_stream *)stream, cause->code, "%s", cause->message);
 }
 
 static void on_shutdown(uv_shutdown_t *request, int status)
@@ -299,16 +340,13 @@ static void read_records(struct tls_stream *stream)
     while (stream->state == TLS_OPEN && !stream->paused && tls_loop_has_time(stream) &&
            (stream->input.len > 0 || SSL_has_pending(stream->ssl))) {
         size_t len = 0;
-        uint64_t since_ns = uv_hrtime();
         clear_stale_errors();
         if (SSL_read_ex(stream->ssl, stream->loop->record, TLS_RECORD_BYTES, &len) == 1) {
             send_output(stream);
-            /* The time charged to the budget includes both decryption and the owner's callback. */
             stream->iteration_bytes += len;
             if (stream->stream.handler.on_data != NULL)
                 stream->stream.handler.on_data(&stream->stream, slice_of(stream->loop->record, len));
-            if (!stream->settings.urgent)
-                stream->loop->read_ns += uv_hrtime() - since_ns;
+            turns_measure(&stream->loop->turns);
             continue;
         }
         int outcome = SSL_get_error(stream->ssl, 0);
@@ -345,7 +383,8 @@ static void become_open(struct tls_stream *stream)
         return;
     }
     stream->state = TLS_OPEN;
-    stream->queue_owner = fair_queue_owner(slice_str(stream->peer.principal));
+    stream->stream.turns = stream->settings.urgent ? NULL : &stream->loop->turns;
+    stream->stream.turn_owner = turns_owner(stream->peer.principal);
     tls_dial_free(stream->dial);
     stream->dial = NULL;
     if (stream->peer.principal[0] != '\0')
@@ -415,8 +454,13 @@ static void process_input(struct tls_stream *stream, struct slice input, bool is
         else if (stream->input.len > 0)
             tls_handshakes_add(stream);
     }
-    if (stream->state == TLS_OPEN)
+    if (stream->state == TLS_OPEN && tls_loop_has_time(stream)) {
+        const bool is_new_turn =
+            !stream->settings.urgent && turns_begin(&stream->loop->turns, stream->stream.turn_owner);
         read_records(stream);
+        if (is_new_turn)
+            turns_end(&stream->loop->turns);
+    }
     if (stream->state > TLS_OPEN)
         stream->input.len = 0;
     if (stream->state == TLS_OPEN && stream->input.len > 0 && !stream->paused)
@@ -493,7 +537,7 @@ static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
     }
     /* A queued stream keeps polling its socket until more input arrives. When thousands of peers each send one message,
      * stopping and restarting every stream would double the system calls. */
-    if (stream->held.len == 0 || !stream->queue_entry.is_queued)
+    if (stream->held.len == 0 || !turn_is_waiting(&stream->input_turn))
         set_reading(stream);
 }
 
@@ -570,8 +614,9 @@ void tls_stream_service(struct tls_stream *stream)
     set_reading(stream);
 }
 
-void tls_stream_process(struct tls_stream *stream)
+static void run_input_turn(struct turn *turn)
 {
+    struct tls_stream *stream = CONTAINER_OF(turn, struct tls_stream, input_turn);
     if (stream->end != 0 && stream->state != TLS_CLOSED)
         on_end_of_file(stream, stream->end);
     if (stream->state != TLS_OPEN || stream->paused)
@@ -731,6 +776,7 @@ struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity
     /* A client's first step with input follows its own ClientHello. */
     stream->step_kind = server ? TLS_STEP_NEW : TLS_STEP_RESPONDED;
     stream->has_responded = !server;
+    stream->input_turn.run = run_input_turn;
     buf_init(&stream->held, 2 * TLS_READ_BYTES);
     buf_init(&stream->plain, 2 * settings->send_max);
     tls_stream_attach_ssl(stream, server);

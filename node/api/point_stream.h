@@ -33,7 +33,7 @@ struct point_write {
     bool is_last_use;                      /* USE: the value of WriteResult.last_use. */
     bool is_urgent;                        /* The write is submitted before the stream's queued writes. */
     struct buf command;                    /* The encoded command. */
-    uint64_t held;                         /* Bytes of memory that this write counts against the principal's limit. */
+    struct memory_charge memory;           /* The write's size, which is charged to the point's principal. */
     struct random_id session;              /* SESSION: the ID of the reported session. */
     char request_id[LIMIT_REQUEST_ID + 1]; /* Id for the WriteResult, or empty if none is sent. */
     struct lapse_error outcome;            /* The result of the write, once it is known. */

@@ -65,9 +65,7 @@ void point_write_free(struct point_write *write)
 {
     if (write == NULL)
         return;
-    const struct subscription *subscription = &write->stream->subscription;
-    if (write->held > 0)
-        admission_unhold(subscription->edge->admission, subscription->entry, write->held);
+    memory_charge_set(&write->memory, 0);
     buf_free(&write->command);
     free(write);
 }
@@ -339,19 +337,16 @@ void point_writes_expedite(struct point_stream *stream)
     stream->is_closing = true;
 }
 
-/* Charges the write's memory to its principal, so that all of the principal's streams and calls share one limit.
- * Returns false if a limit is reached. */
+/* Charges the write's memory to its principal. Returns false if a limit is reached. Only a stream with a backlog of its
+ * own is subject to the principal's share, so that no point fails because of the principal's other connections. */
 static bool charge_write(struct point_stream *stream, struct point_write *write)
 {
-    uint64_t bytes = sizeof *write + write->command.len;
-    struct lapse_error error;
     const uint32_t n_waiting =
         stream->queues[POINT_PATH_DIRECT].waiting.n + stream->queues[POINT_PATH_BATCHED].waiting.n;
-    if (n_waiting >= LIMIT_POINT_WRITES_WAITING ||
-        !lapse_is_ok(admission_hold(stream->subscription.edge->admission, stream->subscription.entry, bytes, &error)))
-        return false;
-    write->held = bytes;
-    return true;
+    write->memory.account = admission_account(stream->subscription.entry);
+    memory_charge_set(&write->memory, sizeof *write + write->command.len);
+    return n_waiting < LIMIT_POINT_WRITES_WAITING &&
+           (write->is_urgent || n_waiting < LIMIT_POINT_WRITES || !memory_account_is_overdrawn(write->memory.account));
 }
 
 void point_write_begin(struct point_stream *stream, struct point_write *write)

@@ -21,6 +21,7 @@
 #include "node/core/core_refusals.h"
 #include "node/edge/edge_internal.h"
 #include "node/limits.h"
+#include "node/shared/shares.h"
 #include "proto/api/codec.h"
 #include "proto/api/metadata.h"
 #include "proto/command/command.h"
@@ -44,8 +45,8 @@ struct audit_call {
     bool from_now; /* Tail: start after the current revision. */
     int64_t checked_us;
     struct admission_entry *entry;
-    uint64_t held;
-    lapse_v1_AuditFilter filter; /* Owns the strings of the job's filter. */
+    struct memory_charge reservation; /* The maximum size of the job's response. */
+    lapse_v1_AuditFilter filter;      /* Owns the strings of the job's filter. */
 };
 
 static bool is_stream(const struct audit_call *call)
@@ -57,8 +58,9 @@ static void release_call(struct audit_call *call)
 {
     if (call->grpc != NULL || call->at_core || call->at_audit)
         return;
-    if (call->held > 0)
-        admission_unhold(call->edge->admission, call->entry, call->held);
+    memory_charge_set(&call->reservation, 0);
+    if (call->entry != NULL)
+        admission_end(call->edge->admission, call->entry);
     core_call_free(call->core_request);
     audit_job_clear(&call->job);
     free(call);
@@ -95,9 +97,12 @@ static void submit_to_audit(struct audit_call *call)
      * fails without a quorum and so closes the stream. */
     job->idle_us = call->checked_us + RECHECK_US;
     call->at_audit = audit_submit(core_audit(call->edge->core), job);
-    if (!call->at_audit)
-        finish_call(call, LAPSE_RESOURCE_EXHAUSTED,
-                    "this node's audit database is overloaded: retry later, or use another node");
+    if (call->at_audit)
+        return;
+    struct lapse_error error;
+    (void)share_reject(&error, SHARE_AUDIT, call->core_request->principal,
+                       "too many are waiting. Retry when some have completed, or use another node");
+    finish_call(call, error.code, error.message);
 }
 
 static void request_next_piece(struct audit_call *call)
@@ -119,6 +124,8 @@ static void reply_query(struct audit_call *call)
     wire_put_uint(&writer, lapse_v1_QueryResponse_revision_tag, core_request->revision);
     wire_put_uint(&writer, lapse_v1_QueryResponse_time_ms_tag, (uint64_t)core_request->time_ms);
     bool fits = lapse_is_ok(buf_append(&out, call->job.response.data, call->job.response.len));
+    buf_free(&call->job.response);
+    memory_charge_set(&call->reservation, 0); /* The connection is charged for the response. */
     if (call->job.more) {
         (void)snprintf(token, sizeof token, "%016" PRIx64, call->job.cursor);
         wire_put_bytes(&writer, lapse_v1_QueryResponse_next_page_token_tag, slice_str(token));
@@ -165,9 +172,9 @@ static void deliver_piece(struct audit_call *call)
     }
 }
 
-static void on_job_mail(struct mail *mail)
+static void finish_job(struct core_call *core_request)
 {
-    struct audit_call *call = CONTAINER_OF(CONTAINER_OF(mail, struct audit_job, mail), struct audit_call, job);
+    struct audit_call *call = core_request->owner;
     call->at_audit = false;
     call->has_piece = true;
     bool needs_recheck = call->core_request->roles_until_us != 0 || clock_boot_us() - call->checked_us > RECHECK_US;
@@ -176,6 +183,12 @@ static void on_job_mail(struct mail *mail)
     else
         deliver_piece(call);
     release_call(call);
+}
+
+static void on_job_mail(struct mail *mail)
+{
+    struct audit_call *call = CONTAINER_OF(mail, struct audit_call, job.mail);
+    core_call_take_turn(call->core_request, call->edge->turns, finish_job);
 }
 
 /* Returns whether the caller may run the job. Auditors and operators read everything. Approvers also read probe
@@ -363,8 +376,20 @@ static struct audit_call *new_call(struct grpc_call *grpc, enum audit_op op)
     core_request->on_response = on_core_response;
     core_request->awaits_reports = true;
     call->core_request = core_request;
+    call->job.owner = core_request->turn_owner;
     grpc_call_set_data(grpc, call);
     return call;
+}
+
+/* Charges the maximum size of a response in advance, because the audit's thread builds it. */
+static lapse_result reserve_response(struct audit_call *call, struct lapse_error *error)
+{
+    const uint64_t bytes = LIMIT_SNAPSHOT_CHUNK + (call->job.op == AUDIT_QUERY ? LIMIT_PAGE_BYTES : 0);
+    call->reservation.account = admission_account(call->entry);
+    const lapse_result result = memory_account_check(call->reservation.account, error);
+    if (lapse_is_ok(result))
+        memory_charge_set(&call->reservation, grpc_call_response_size(call->grpc, bytes));
+    return result;
 }
 
 static void on_message(struct grpc_call *grpc, struct slice bytes)
@@ -376,11 +401,7 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     lapse_result result = admission_begin(call->edge->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
         call->entry = connection->entry;
-        /* The size of the response is not known yet, so reserve the maximum. */
-        uint64_t piece = call->job.op == AUDIT_QUERY ? LIMIT_PAGE_BYTES + LIMIT_SNAPSHOT_CHUNK : LIMIT_SNAPSHOT_CHUNK;
-        uint64_t size = grpc_call_response_size(call->grpc, piece);
-        result = admission_hold(call->edge->admission, call->entry, size, &error);
-        call->held = lapse_is_ok(result) ? size : 0;
+        result = reserve_response(call, &error);
     }
     if (lapse_is_ok(result))
         result = method->parse(call, bytes, &error);
@@ -401,8 +422,6 @@ static void on_writable(struct grpc_call *grpc)
 static void on_close(struct grpc_call *grpc)
 {
     struct audit_call *call = grpc_call_data(grpc);
-    if (call->entry != NULL)
-        admission_end(call->edge->admission, call->entry);
     if (call->at_audit)
         audit_abandon(core_audit(call->edge->core), &call->job);
     call->grpc = NULL;

@@ -39,6 +39,8 @@ static void release_follow(struct follow *follow)
 {
     if (follow->grpc != NULL || follow->waits)
         return;
+    if (follow->entry != NULL)
+        admission_end(follow->edge->admission, follow->entry);
     core_call_free(follow->core_request);
     free(follow);
 }
@@ -147,8 +149,6 @@ static void on_writable(struct grpc_call *grpc)
 static void on_close(struct grpc_call *grpc)
 {
     struct follow *follow = grpc_call_data(grpc);
-    if (follow->entry != NULL)
-        admission_end(follow->edge->admission, follow->entry);
     if (follow->waits)
         core_call_abandon(follow->core_request);
     follow->grpc = NULL;

@@ -9,7 +9,6 @@
 #include "net/grpc/grpc_detail.h"
 #include "node/api/services.h"
 #include "node/edge/edge_internal.h"
-#include "node/limits.h"
 #include "node/shared/metrics.h"
 #include "proto/api/encode.h"
 #include "proto/api/error_outcome.h"
@@ -19,9 +18,8 @@ struct unary_call {
     struct core_call *core; /* NULL before the call is accepted and after it has completed. */
     struct grpc_call *grpc; /* NULL once the stream is closed. */
     struct admission *admission;
-    /* The caller's entry in the admission table. The call counts as in flight until the stream closes. */
+    /* The caller's entry in the admission table. The call counts as in flight until this struct is freed. */
     struct admission_entry *entry;
-    uint64_t held; /* Bytes reserved for a large response, until this struct is freed. */
 };
 
 lapse_result service_normalize_write(const struct grpc_call *call, struct slice request, struct buf *canonical,
@@ -52,22 +50,9 @@ static void release_call(struct unary_call *call)
 {
     if (call->core != NULL || call->grpc != NULL)
         return;
-    if (call->held > 0)
-        admission_unhold(call->admission, call->entry, call->held);
+    if (call->entry != NULL)
+        admission_end(call->admission, call->entry);
     free(call);
-}
-
-/* Reserves the maximum size of a potentially large response, whose actual size is not known yet. */
-static lapse_result reserve_response(struct unary_call *call, enum core_op op, struct lapse_error *error)
-{
-    const uint64_t longest = core_ops[op].is_page ? LIMIT_PAGE_BYTES + LIMIT_SNAPSHOT_RECORD : 0;
-    uint64_t bytes = grpc_call_response_size(call->grpc, longest);
-    if (bytes == 0)
-        return lapse_ok();
-    lapse_result result = admission_hold(call->admission, call->entry, bytes, error);
-    if (lapse_is_ok(result))
-        call->held = bytes;
-    return result;
 }
 
 /* Fails a call that has not reached the core. */
@@ -93,18 +78,14 @@ static void on_core_response(struct core_call *core)
 {
     struct unary_call *call = core->owner;
     CHECK(call->core == core);
+    core_call_limit_response(core); /* Earlier responses may have grown in their conversion to JSON. */
     edge_log_call(core, &core->error);
     if (call->grpc != NULL) {
-        uint64_t bytes = grpc_call_response_size(call->grpc, core->response.len);
         grpc_call_set_waited(call->grpc, core->write.waited_ms);
         if (core->error.code == LAPSE_OK)
             grpc_call_reply(call->grpc, buf_slice(&core->response));
         else
             service_finish_call(call->grpc, &core->error);
-        if (call->held > bytes) {
-            admission_unhold(call->admission, call->entry, call->held - bytes);
-            call->held = bytes;
-        }
     }
     core_call_free(core);
     call->core = NULL;
@@ -148,8 +129,6 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
         result = prepare_call(grpc, message, core, &error);
         grpc_call_set_id(grpc, core->request_id);
     }
-    if (lapse_is_ok(result))
-        result = reserve_response(call, method->op, &error);
     if (!lapse_is_ok(result)) {
         refuse_call(call, core, &error);
         return;
@@ -158,14 +137,10 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     submit_call(call, edge);
 }
 
-/* A call counts against the caller's limit of calls in flight only while its stream is open. The core's remaining work
- * for a closed stream is bounded by its timeout and by the core's mailbox. A call that waits for a barrier is
- * abandoned. */
+/* A call that waits for a barrier is abandoned. Any other call stays in flight until the core has completed it. */
 void unary_on_close(struct grpc_call *grpc)
 {
     struct unary_call *call = grpc_call_data(grpc);
-    if (call->entry != NULL)
-        admission_end(call->admission, call->entry);
     if (call->core != NULL)
         core_call_abandon(call->core);
     call->grpc = NULL;

@@ -267,8 +267,11 @@ void audit_job_clear(struct audit_job *job)
 bool audit_submit(struct audit *audit, struct audit_job *job)
 {
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
-    bool taken = !audit->closing && audit->n_jobs < LIMIT_AUDIT_JOBS;
+    struct audit_share *share = audit_share_of(audit, job);
+    const uint32_t n_reserved = job->owner == TURN_EXEMPT ? 0 : share->n_jobs;
+    bool taken = !audit->closing && (share->n_jobs == 0 || audit->n_jobs + n_reserved < LIMIT_AUDIT_JOBS);
     if (taken) {
+        share->n_jobs++;
         TAILQ_INSERT_TAIL(&audit->jobs, job, entry);
         audit->n_jobs++;
         CHECK(pthread_cond_broadcast(&audit->reader_work) == 0);

@@ -185,6 +185,7 @@ struct audit_job {
     struct mail mail; /* The caller sets `run`, which is called on the loop of `reply_to`. */
     struct mailbox *reply_to;
     enum audit_op op;
+    uint32_t owner; /* The principal that is charged for the job, or TURN_EXEMPT (base/turns.h). */
     /* The request. */
     struct audit_filter filter;
     uint64_t cursor;
@@ -224,7 +225,8 @@ struct audit_job {
 void audit_job_init(struct audit_job *job, enum audit_op op);
 /* Frees the job's buffers, but not the job. */
 void audit_job_clear(struct audit_job *job);
-/* Submits a job. Returns false if LIMIT_AUDIT_JOBS are queued, which the caller should report as RESOURCE_EXHAUSTED. */
+/* Submits a job. Returns false at shutdown, or if the job's owner has as many queued jobs as remain free out of
+ * LIMIT_AUDIT_JOBS. An owner's first job is always accepted, and exempt jobs may use all free slots. */
 bool audit_submit(struct audit *audit, struct audit_job *job);
 /* Marks a job as no longer awaited. It completes soon with CANCELLED. */
 void audit_abandon(struct audit *audit, struct audit_job *job);

@@ -20,6 +20,8 @@
 #include <pthread.h>
 #include <sys/queue.h>
 
+#include "base/check.h"
+#include "base/turns.h"
 #include "node/audit/audit.h"
 #include "node/audit/db/audit_db.h"
 #include "node/audit/audit_frame.h"
@@ -237,6 +239,13 @@ struct audit {
     struct audit_inbox for_writer, for_reader;
     TAILQ_HEAD(, audit_job) jobs;
     uint32_t n_jobs;
+    /* Owners that are equal modulo the length of this table have one share together. */
+    struct audit_share {
+        uint32_t n_jobs;
+        int64_t ready_us; /* The end of the owner's last job, plus its duration. Only the reader uses it. */
+    } shares[1024];
+    uint32_t last_owner;        /* Owner of the latest job that was not exempt. */
+    int64_t contended_until_us; /* Until this time, the reader counts as having several owners. */
     /* The reader's copy of the gap tracker. It covers only committed records that the core has reported since this
      * process started. Its `head` need not be the hash of its `newest`. */
     struct audit_gaps published;
@@ -373,5 +382,10 @@ lapse_result audit_put_record(const struct audit_record *record, struct buf *out
 /* Appends a newly signed head of `revision` to the job's response. */
 lapse_result audit_put_head_of(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                uint64_t revision, struct audit_job *job) LAPSE_MUST_USE;
+
+static inline struct audit_share *audit_share_of(struct audit *audit, const struct audit_job *job)
+{
+    return &audit->shares[job->owner % ARRAY_LEN(audit->shares)];
+}
 
 #endif

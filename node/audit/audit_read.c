@@ -1,7 +1,11 @@
 /* The reader thread serves clients' jobs and other nodes' range requests, on its own database connection.
  *
  * A job runs when the database has the records that it needs. Until then it stays in the queue, and other jobs overtake
- * it. */
+ * it.
+ *
+ * Owners share the reader's time. While several owners use the reader, an owner pauses after a long job for as long as
+ * that job took, even if the reader is then idle. An export requests one page at a time, and would otherwise wait for
+ * a long job before each page. */
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 
@@ -15,6 +19,10 @@
 
 /* Interval between checks of the deadlines. */
 #define DEADLINE_CHECK_MS 50u
+/* Resolution of an owner's pause. A shorter job causes no pause. */
+#define PAUSE_STEP_MS 10u
+/* Time after a change of the owner for which pauses apply. */
+#define CONTENTION_US (1000 * 1000)
 
 /* --- Queue -------------------------------------------------------------------------------------------------------- */
 
@@ -60,18 +68,40 @@ static bool is_runnable(const struct audit *audit, const struct audit_job *job, 
     return tracker->newest > 0 && (job->op != AUDIT_HEAD || audit->head != NULL);
 }
 
+static bool is_paused(struct audit *audit, const struct audit_job *job, int64_t now_us)
+{
+    return job->owner != TURN_EXEMPT && now_us < audit->contended_until_us &&
+           audit_share_of(audit, job)->ready_us > now_us + PAUSE_STEP_MS * 1000 && !should_abort(audit, job, now_us);
+}
+
+/* Removes and returns the first runnable job of the owner that has been ready for the longest time, or returns NULL. */
 static struct audit_job *take_job(struct audit *audit, int64_t now_us)
 {
-    struct audit_job *job;
+    struct audit_job *job, *next = NULL;
     TAILQ_FOREACH (job, &audit->jobs, entry) {
         job->omits_unwritten = job->allows_unwritten && atomic_load(&audit->stuck);
-        if (!is_runnable(audit, job, now_us))
-            continue;
-        TAILQ_REMOVE(&audit->jobs, job, entry);
-        audit->n_jobs--;
-        return job;
+        if ((next == NULL || audit_share_of(audit, job)->ready_us < audit_share_of(audit, next)->ready_us) &&
+            !is_paused(audit, job, now_us) && is_runnable(audit, job, now_us))
+            next = job;
     }
-    return NULL;
+    if (next == NULL)
+        return NULL;
+    if (next->owner != TURN_EXEMPT && next->owner != audit->last_owner) {
+        audit->last_owner = next->owner;
+        audit->contended_until_us = now_us + CONTENTION_US;
+    }
+    TAILQ_REMOVE(&audit->jobs, next, entry);
+    audit->n_jobs--;
+    audit_share_of(audit, next)->n_jobs--;
+    return next;
+}
+
+/* Charges a job's time to its owner. A cancelled job runs during a pause, and must not shorten it. */
+static void charge_job(struct audit *audit, const struct audit_job *job, int64_t started_us)
+{
+    struct audit_share *share = audit_share_of(audit, job);
+    const int64_t now_us = clock_boot_us();
+    share->ready_us = max_i64(share->ready_us, now_us + min_i64(now_us - started_us, LIMIT_AUDIT_STATEMENT_MS * 1000));
 }
 
 struct reader_work {
@@ -88,7 +118,8 @@ static bool wait_for_work(struct audit *audit, struct reader_work *work)
         work->job = take_job(audit, clock_boot_us());
         if (work->frame != NULL || work->job != NULL || audit->closing)
             break;
-        struct timespec until = clock_moment_after(DEADLINE_CHECK_MS);
+        struct timespec until =
+            clock_moment_after(clock_boot_us() < audit->contended_until_us ? PAUSE_STEP_MS : DEADLINE_CHECK_MS);
         int status = TAILQ_EMPTY(&audit->jobs) ? pthread_cond_wait(&audit->reader_work, &audit->lock)
                                                : pthread_cond_timedwait(&audit->reader_work, &audit->lock, &until);
         CHECK(status == 0 || status == ETIMEDOUT);
@@ -200,6 +231,7 @@ static lapse_result fail_aborted_job(const struct audit *audit, struct audit_job
 static void complete_job(struct audit *audit, const struct reader_work *work)
 {
     struct audit_job *job = work->job;
+    const int64_t started_us = clock_boot_us();
     lapse_result result;
     job->error = (struct lapse_error){.code = LAPSE_OK};
     job->needs_lost_records = false;
@@ -212,6 +244,7 @@ static void complete_job(struct audit *audit, const struct reader_work *work)
         result = with_database(audit, work, &job->error);
     result = lapse_is_ok(result) || job->needs_lost_records ? result : translate_error(result, &job->error);
     job->error.code = result.code;
+    charge_job(audit, job, started_us);
     mailbox_post_response(job->reply_to, &job->mail);
 }
 

@@ -424,7 +424,9 @@ static void flush_iteration(struct core *core)
 
 static void on_check(uv_check_t *check)
 {
-    flush_iteration(check->data);
+    struct core *core = check->data;
+    turns_serve(&core->turns);
+    flush_iteration(core);
 }
 
 static void on_prepare(uv_prepare_t *prepare)
@@ -437,7 +439,7 @@ static void on_prepare(uv_prepare_t *prepare)
     const int64_t due_us[] = {replica_next_due_us(core->replica), core_lease_next_due_us(core),
                               core_barriers_next_due_us(core),    core->endings.due_us,
                               core_run_queue_next_due_us(core),   core_writes_next_due_us(core)};
-    int64_t first_us = core->leases_gave ? 0 : INT64_MAX;
+    int64_t first_us = core->leases_gave || turns_are_waiting(&core->turns) ? 0 : INT64_MAX;
     for (size_t i = 0; i < ARRAY_LEN(due_us); i++)
         first_us = due_us[i] < first_us ? due_us[i] : first_us;
     int64_t wait_us = first_us - clock_boot_us();
@@ -577,6 +579,7 @@ static void open_handles(struct core *core)
     CHECK(uv_timer_init(core->loop, &core->step_down) == 0);
     core->prepare.data = core->check.data = core->due.data = core->housekeeping.data = core->step_down.data = core;
     core->handles = 5;
+    turns_init(&core->turns);
     core_run_queue_open(core);
     core->last_job = &core->jobs;
     core->watchdog_us = (int64_t)notify_watchdog_interval_us();
@@ -659,6 +662,7 @@ bool core_submit(struct core *core, struct core_call *call)
 {
     call->core = core;
     call->mail.run = core_call_run;
+    core_call_count_memory(call);
     return mailbox_post(&core->mailbox, &call->mail);
 }
 
@@ -790,6 +794,7 @@ void core_close(struct core *core, void (*closed)(void *arg), void *arg)
 {
     submit_jobs(core);
     core->closing = true;
+    turns_close(&core->turns);
     core_hooks_close(core);
     core_uses_close(core);
     core_writes_housekeep(core);

@@ -5,11 +5,14 @@
  *                   |--> linearizable: replica_read --> on_read --+                     |--> core_call_respond
  *                   '--> other operations ------------------------+--> row.begin -------+
  *
+ * A call waits for its caller's turn (base/turns.h) after core_call_run, and again after on_read.
+ *
  * Responses are encoded directly from the store with base/wire.h, so that the core loop fills no generated struct of
  * many kilobytes. Field numbers are those of proto/lapse/v1. The end-to-end tests decode every response with generated
  * code. */
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/drift.h"
 #include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_refusals.h"
@@ -158,6 +161,13 @@ static bool has_old_names(const struct core_call *call)
     return call->names != store_local_domains(core_call_store(call))->revision && !core_ops[call->op].is_internal;
 }
 
+int64_t core_call_current_time(const struct core_call *call)
+{
+    const int64_t waited_us = clock_boot_us() - call->time_set_us;
+    const int64_t waited_ms = waited_us < 1000 ? 0 : (drift_most_us(waited_us) + 999) / 1000;
+    return max_i64(call->time_ms + waited_ms, store_time_ms(core_call_store(call)));
+}
+
 void core_call_run_now(struct core_call *call)
 {
     const struct core_op_spec *op = &core_ops[call->op];
@@ -182,6 +192,7 @@ void core_call_run_now(struct core_call *call)
 static void run_op(struct core_call *call, int64_t time_ms)
 {
     call->time_ms = time_ms;
+    call->time_set_us = clock_boot_us();
     if (core_ops[call->op].is_long && !call->core->closing)
         core_run_queue_add(call);
     else
@@ -223,6 +234,20 @@ static void refuse_without_quorum(struct core_call *call)
     core_call_refuse(call, LAPSE_UNAVAILABLE, reason);
 }
 
+static void continue_after_read(struct core_call *call)
+{
+    if (call->core->closing)
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
+    else if (core_ops[call->op].begin != NULL)
+        run_op(call, core_call_current_time(call));
+    else if (has_old_names(call))
+        core_call_refuse(call, LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
+    else if (may_write(call))
+        core_writes_submit(call);
+    else
+        refuse_caller(call);
+}
+
 static void on_read(struct replica_read *read, lapse_result result, int64_t time_ms)
 {
     struct core_call *call = read->owner;
@@ -235,14 +260,9 @@ static void on_read(struct replica_read *read, lapse_result result, int64_t time
     }
     if (core_time_ms(call->core) == 0)
         core_time_note(call->core, time_ms);
-    if (core_ops[call->op].begin != NULL)
-        run_op(call, time_ms);
-    else if (has_old_names(call))
-        core_call_refuse(call, LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
-    else if (may_write(call))
-        core_writes_submit(call);
-    else
-        refuse_caller(call);
+    call->time_ms = time_ms;
+    call->time_set_us = clock_boot_us();
+    core_call_take_turn(call, &call->core->turns, continue_after_read);
 }
 
 static void begin_read(struct core_call *call)
@@ -256,9 +276,8 @@ static void begin_read(struct core_call *call)
     replica_read(call->core->replica, &call->read, call->timeout_ms);
 }
 
-void core_call_run(struct mail *mail)
+static void dispatch_call(struct core_call *call)
 {
-    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
     const struct core_op_spec *op = &core_ops[call->op];
     if (call->core->closing) {
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
@@ -287,4 +306,10 @@ void core_call_run(struct mail *mail)
         refuse_without_quorum(call);
     else
         run_op(call, core_time_ms(call->core));
+}
+
+void core_call_run(struct mail *mail)
+{
+    struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
+    core_call_take_turn(call, &call->core->turns, dispatch_call);
 }

@@ -7,9 +7,11 @@
 #ifndef LAPSE_NODE_CORE_CORE_CALL_H
 #define LAPSE_NODE_CORE_CORE_CALL_H
 
+#include "base/turns.h"
 #include "node/core/core_ops.h"
 #include "node/core/core_writes.h"
 #include "node/shared/mailbox.h"
+#include "node/shared/memory_account.h"
 #include "node/shared/paced_queue.h"
 #include "raft/replica/replica.h"
 
@@ -38,6 +40,13 @@ struct core_call {
     struct mailbox *reply_to; /* The mailbox of the loop that runs `on_response`, or NULL for the core loop. */
     void (*on_response)(struct core_call *call);
     void *owner; /* For use by the edge. */
+
+    /* Each step of the call, on either loop, is a turn of `turn_owner`. A new call is exempt from turns and charges. */
+    uint32_t turn_owner;
+    struct turns *reply_turns; /* The scheduler of the loop of `reply_to`. */
+    struct memory_charge memory;
+    struct turn turn; /* Private to core_call_take_turn, like `step`. */
+    core_step *step;
 
     /* The request. */
     enum core_op op;
@@ -79,6 +88,7 @@ struct core_call {
     /* Private to the core. */
     _Atomic(bool) is_abandoned;
     struct replica_read read;
+    int64_t time_set_us; /* While the call waits, the boot time at which `time_ms` was current. */
     struct paced_entry queued;
 };
 
@@ -100,6 +110,13 @@ static inline struct slice core_call_login(const struct core_call *call)
 
 struct core_call *core_call_new(enum core_op op, const char *principal, int64_t timeout_ms);
 void core_call_free(struct core_call *call);
+/* Runs `step`, now or later, in a turn of the caller. `turns` is the scheduler of the current loop. */
+void core_call_take_turn(struct core_call *call, struct turns *turns, core_step *step);
+/* Charges the call's current size to its caller. core_submit and core_call_return do so themselves. */
+void core_call_count_memory(struct core_call *call);
+/* Replaces a large response to a read with RESOURCE_EXHAUSTED if the caller's other memory exceeds its share. The
+ * outcome of a write is always kept. */
+void core_call_limit_response(struct core_call *call);
 /* Returns a completed call to its owner. Operations call core_call_respond instead, which also records refusals. */
 void core_call_return(struct core_call *call);
 

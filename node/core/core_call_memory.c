@@ -5,9 +5,11 @@
 
 #include "base/check.h"
 #include "node/core/core_internal.h"
+#include "node/limits.h"
 
 struct core_string {
     struct core_string *next;
+    size_t len;
     uint8_t bytes[];
 };
 
@@ -29,6 +31,7 @@ void core_call_free(struct core_call *call)
 {
     if (call == NULL)
         return;
+    memory_charge_set(&call->memory, 0);
     buf_free(&call->write.command);
     buf_free(&call->response);
     buf_free(&call->guards);
@@ -41,14 +44,52 @@ void core_call_free(struct core_call *call)
     free(call);
 }
 
+static size_t measure_request(const struct core_call *call)
+{
+    size_t bytes = sizeof *call + call->write.command.capacity + call->guards.capacity;
+    for (const struct core_string *text = call->strings; text != NULL; text = text->next)
+        bytes += sizeof *text + text->len;
+    return bytes;
+}
+
+void core_call_count_memory(struct core_call *call)
+{
+    memory_charge_set(&call->memory, measure_request(call) + call->response.capacity);
+}
+
+void core_call_limit_response(struct core_call *call)
+{
+    if (call->memory.account == NULL || call->response.len <= LIMIT_SMALL_RESPONSE_BYTES || call->write.command.len > 0)
+        return;
+    memory_charge_set(&call->memory, measure_request(call));
+    if (!lapse_is_ok(memory_account_check(call->memory.account, &call->error)))
+        buf_free(&call->response);
+}
+
+static void run_step(struct turn *turn)
+{
+    struct core_call *call = CONTAINER_OF(turn, struct core_call, turn);
+    call->step(call);
+}
+
+void core_call_take_turn(struct core_call *call, struct turns *turns, core_step *step)
+{
+    CHECK(!turn_is_waiting(&call->turn));
+    call->step = step;
+    call->turn.run = run_step;
+    turns_run(turns, call->turn_owner, &call->turn);
+}
+
 static void run_response(struct mail *mail)
 {
     struct core_call *call = CONTAINER_OF(mail, struct core_call, mail);
-    call->on_response(call);
+    core_call_take_turn(call, call->reply_turns, call->on_response);
 }
 
 void core_call_return(struct core_call *call)
 {
+    core_call_limit_response(call);
+    core_call_count_memory(call);
     call->mail.run = run_response;
     if (call->reply_to == NULL)
         call->on_response(call);
@@ -60,6 +101,7 @@ uint8_t *core_call_alloc(struct core_call *call, size_t len)
 {
     struct core_string *text = mem_alloc(sizeof *text + len);
     text->next = call->strings;
+    text->len = len;
     call->strings = text;
     return text->bytes;
 }

@@ -73,6 +73,7 @@ struct core {
     struct ring *ring;
     struct buf encoded_event; /* Buffer in which an event is encoded for the ring. */
     struct mailbox mailbox;
+    struct turns turns; /* Schedules the steps of clients' calls. */
     struct {
         pthread_mutex_t lock;
         _Atomic(uint64_t) revision;
@@ -237,6 +238,9 @@ void core_record_acceptance(struct core *core, uint64_t by);
 void core_call_run(struct mail *mail);
 /* Runs a queued call, with `call->time_ms` as the current cluster time. */
 void core_call_run_now(struct core_call *call);
+/* Returns the cluster time in milliseconds for a call that has waited since `time_set_us`. With its earlier time, a
+ * check could allow a grant after its deadline (G3), or deny a grant that has started meanwhile. */
+int64_t core_call_current_time(const struct core_call *call);
 /* core_call_respond is the only function that returns a call to its edge. core_call_refuse and core_call_finish fill in
  * the response and then call it. `encoded` is the encoder's result. Do not access the call afterwards, because another
  * thread may have freed it. */

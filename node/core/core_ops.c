@@ -62,13 +62,13 @@ const struct core_op_spec core_ops[CORE_OPS] = {
     [CORE_FLUSH_REPORTS] = {core_call_respond, .quorum = true, .is_internal = true},
 
     [CORE_GET] = {core_grants_get, .quorum = true, .stale = true},
-    [CORE_LIST] = {core_grants_list, .quorum = true, .stale = true, .is_long = true, .is_page = true},
+    [CORE_LIST] = {core_grants_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_CHECK] = {core_grants_check, .quorum = true},
     [CORE_PREVIEW] = {core_grants_preview, .quorum = true, .is_long = true},
     [CORE_OFFERS] = {core_offers_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_FIND_OFFER] = {core_offers_find, .quorum = true, .is_long = true},
     [CORE_EXPLAIN] = {core_explain, .quorum = true, .is_long = true},
-    [CORE_OBJECTS] = {core_objects_list, .quorum = true, .stale = true, .is_long = true, .is_page = true},
+    [CORE_OBJECTS] = {core_objects_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_FIND] = {core_find, .quorum = true, .stale = true, .is_long = true},
     /* Enforcers may call this, because enforcement points receive all locks anyway. */
     [CORE_FIND_LEAVERS] =
@@ -77,13 +77,13 @@ const struct core_op_spec core_ops[CORE_OPS] = {
                    "operator to assign the role"},
     [CORE_READ_STORE] = {run_store_callback, .quorum = true, .is_internal = true, .is_long = true},
 
-    [CORE_POINTS] = {core_points_list, .quorum = true, .stale = true, .is_long = true, .is_page = true,
+    [CORE_POINTS] = {core_points_list, .quorum = true, .stale = true, .is_long = true,
                      .roles = ROLE_OPERATOR | ROLE_AUDITOR,
                      .denial = "only operators and auditors may list enforcement points"},
     [CORE_FIND_POINTS] = {core_points_find, .quorum = true, .is_long = true},
-    [CORE_EXPOSURES] = {core_exposures_list, .quorum = true, .is_long = true, .is_page = true},
-    [CORE_SESSIONS] = {core_sessions_list, .quorum = true, .stale = true, .is_long = true, .is_page = true},
-    [CORE_BARRIER] = {core_points_barrier, .quorum = true, .stale = true, .is_long = true, .is_page = true},
+    [CORE_EXPOSURES] = {core_exposures_list, .quorum = true, .is_long = true},
+    [CORE_SESSIONS] = {core_sessions_list, .quorum = true, .stale = true, .is_long = true},
+    [CORE_BARRIER] = {core_points_barrier, .quorum = true, .stale = true, .is_long = true},
     [CORE_AWAITED_POINTS] = {core_failover_list_awaited, .is_internal = true},
 
     /* This lookup runs for each connection. If it is refused, the refusal of the client's next call is recorded. */

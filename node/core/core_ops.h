@@ -95,7 +95,6 @@ struct core_op_spec {
     bool is_internal;     /* Issued by the node itself, so no role is checked. */
     bool is_long;         /* The operation is an expensive read, which run_queue.c schedules. */
     bool is_snapshot;     /* The read does not count against an enforcer's share of the loop (run_queue.c). */
-    bool is_page;         /* The response can be a full page, for which the edge reserves memory. */
     bool ignores_refusal; /* A refusal of the call is not recorded (core_refusals.h). */
 };
 extern const struct core_op_spec core_ops[CORE_OPS];

@@ -63,6 +63,7 @@ static int64_t run_call(struct paced_entry *entry)
     struct core_call *call = CONTAINER_OF(entry, struct core_call, queued);
     const int64_t start_us = clock_boot_us();
     const bool is_free = core_ops[call->op].is_snapshot && (core_call_roles(call) & ROLE_ENFORCER) != 0;
+    call->time_ms = core_call_current_time(call);
     core_call_run_now(call);
     return is_free ? 0 : clock_boot_us() - start_us;
 }

@@ -7,6 +7,9 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/hash_table.h"
+#include "base/minmax.h"
+#include "node/limits.h"
+#include "node/shared/shares.h"
 #include "proto/command/command.h"
 
 /* --- Connection slots --------------------------------------------------------------------------------------------- */
@@ -54,22 +57,26 @@ struct bucket {
 struct admission_entry {
     UT_hash_handle hh;
     uint32_t connections;
-    uint32_t slot_pool; /* Number of this principal's connections that hold a slot. */
+    uint32_t slot_pool;              /* Number of this principal's connections that hold a slot. */
+    _Atomic(uint32_t) trusted_slots; /* Number of those slots that are for operators or enforcers. */
     uint32_t calls;
-    uint64_t held_bytes;
+    struct memory_account memory;
     struct bucket requests;
     char principal[];
 };
 
 struct admission {
+    struct memory_pool memory;
+    _Atomic(int64_t) next_cleanup_ms;
     pthread_mutex_t lock; /* Protects all following members. */
     struct admission_limits limits;
     struct admission_entry *entries; /* Hash table by principal. */
     struct slot_pool slot_pool;
-    uint64_t held_bytes;
 };
 
 #define THOUSANDTHS 1000
+/* An unused entry is kept for at least this time after its last request, so that reconnecting refills no bucket. */
+#define CLEANUP_INTERVAL_MS 5000
 
 static void lock_admission(struct admission *admission)
 {
@@ -87,6 +94,7 @@ struct admission *admission_new(const struct admission_limits *limits)
     CHECK(pthread_mutex_init(&admission->lock, NULL) == 0);
     admission->limits = *limits;
     admission->slot_pool.max = limits->connections_max;
+    admission->memory.size = LIMIT_CLIENT_MEMORY_MIN;
     return admission;
 }
 
@@ -125,6 +133,8 @@ struct admission_entry *admission_enter(struct admission *admission, const char 
     if (entry == NULL) {
         entry = mem_calloc(1, sizeof *entry + len + 1);
         memcpy(entry->principal, principal, len);
+        entry->memory.pool = &admission->memory;
+        entry->memory.principal = entry->principal;
         entry->requests = full_bucket(admission->limits.requests_per_second);
         HASH_ADD(hh, admission->entries, principal, len, entry);
     }
@@ -139,14 +149,13 @@ static lapse_result check_slot(const struct admission *admission, const struct a
     if (wanted == SLOT_NONE)
         return lapse_ok();
     if (entry->slot_pool >= admission->limits.connections_per_principal)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                          "%s has reached its connection limit of %u: reuse or close existing connections",
-                          entry->principal, entry->slot_pool);
+        return share_reject(error, SHARE_CONNECTIONS, entry->principal,
+                            "it has reached its connection limit of %u. Reuse or close existing connections",
+                            entry->slot_pool);
     if (entry->slot_pool >= 2 * count_free_slots(&admission->slot_pool, wanted))
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                          "%s has reached its share of connections (%u), and the remaining ones are reserved for other "
-                          "principals: use another node",
-                          entry->principal, entry->slot_pool);
+        return share_reject(error, SHARE_CONNECTIONS, entry->principal,
+                            "it has %u, and the remaining ones are reserved for other principals. Use another node",
+                            entry->slot_pool);
     return lapse_ok();
 }
 
@@ -157,6 +166,7 @@ static void count_slot(struct admission *admission, struct admission_entry *entr
         return;
     admission->slot_pool.taken[slot_kind] += more;
     entry->slot_pool += more;
+    entry->trusted_slots += slot_kind == SLOT_OTHER ? 0 : more;
 }
 
 lapse_result admission_take_slot(struct admission *admission, struct admission_entry *entry, enum slot_kind *slot_kind,
@@ -184,21 +194,11 @@ bool admission_has_spare_connections(struct admission *admission, const struct a
     return has_spare;
 }
 
-static void free_if_unused(struct admission *admission, struct admission_entry *entry)
-{
-    if (entry->connections > 0 || entry->held_bytes > 0)
-        return;
-    CHECK(entry->calls == 0 && entry->slot_pool == 0);
-    HASH_DEL(admission->entries, entry);
-    free(entry);
-}
-
 void admission_leave(struct admission *admission, struct admission_entry *entry)
 {
     lock_admission(admission);
     CHECK(entry->connections > 0);
     entry->connections--;
-    free_if_unused(admission, entry);
     unlock_admission(admission);
 }
 
@@ -223,9 +223,9 @@ lapse_result admission_request(struct admission *admission, struct admission_ent
     if (entry->requests.tokens >= THOUSANDTHS)
         entry->requests.tokens -= THOUSANDTHS;
     else
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                            "rate limit exceeded (limits.requests-per-second is %u): reduce the request rate and retry",
-                            admission->limits.requests_per_second);
+        result = share_reject(error, SHARE_REQUESTS, entry->principal,
+                              "limits.requests-per-second is %u. Retry at a lower rate",
+                              admission->limits.requests_per_second);
     unlock_admission(admission);
     return result;
 }
@@ -237,8 +237,9 @@ lapse_result admission_begin(struct admission *admission, struct admission_entry
     if (entry->calls < admission->limits.calls_per_principal)
         entry->calls++;
     else
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                            "too many calls in flight (the limit is %u): wait for some to complete", entry->calls);
+        result = share_reject(error, SHARE_CALLS, entry->principal,
+                              "limits.calls-per-principal is %u. Retry when some calls have completed",
+                              admission->limits.calls_per_principal);
     unlock_admission(admission);
     return result;
 }
@@ -251,32 +252,38 @@ void admission_end(struct admission *admission, struct admission_entry *entry)
     unlock_admission(admission);
 }
 
-lapse_result admission_hold(struct admission *admission, struct admission_entry *entry, uint64_t bytes,
-                            struct lapse_error *error)
+struct memory_account *admission_account(struct admission_entry *entry)
 {
-    lapse_result result = lapse_ok();
-    lock_admission(admission);
-    if (entry->held_bytes + bytes > admission->limits.held_per_principal)
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                            "%s has too many unread responses on this node: read them before sending more requests",
-                            entry->principal);
-    else if (admission->held_bytes + bytes > admission->limits.held_max)
-        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                            "this node is buffering too many unread responses: retry later, or use another node");
-    if (lapse_is_ok(result)) {
-        entry->held_bytes += bytes;
-        admission->held_bytes += bytes;
-    }
-    unlock_admission(admission);
-    return result;
+    return &entry->memory;
 }
 
-void admission_unhold(struct admission *admission, struct admission_entry *entry, uint64_t bytes)
+lapse_result admission_check_memory(const struct admission_entry *entry, struct lapse_error *error)
 {
+    return entry->trusted_slots > 0 ? lapse_ok() : memory_account_check(&entry->memory, error);
+}
+
+static void free_unused_entries(struct admission *admission, int64_t now_ms)
+{
+    struct admission_entry *entry, *next;
+    HASH_ITER (hh, admission->entries, entry, next) {
+        if (entry->connections > 0 || entry->calls > 0 || entry->memory.bytes > 0 ||
+            now_ms - entry->requests.filled_ms < CLEANUP_INTERVAL_MS)
+            continue;
+        CHECK(entry->slot_pool == 0);
+        HASH_DEL(admission->entries, entry);
+        free(entry);
+    }
+}
+
+void admission_tick(struct admission *admission, uint64_t memory_bytes, int64_t now_ms)
+{
+    admission->memory.size =
+        (int64_t)min_u64(max_u64(memory_bytes / 4, LIMIT_CLIENT_MEMORY_MIN), LIMIT_CLIENT_MEMORY_MAX);
+    int64_t due_ms = admission->next_cleanup_ms;
+    if (now_ms < due_ms ||
+        !atomic_compare_exchange_strong(&admission->next_cleanup_ms, &due_ms, now_ms + CLEANUP_INTERVAL_MS))
+        return;
     lock_admission(admission);
-    CHECK(bytes <= entry->held_bytes && bytes <= admission->held_bytes);
-    entry->held_bytes -= bytes;
-    admission->held_bytes -= bytes;
-    free_if_unused(admission, entry);
+    free_unused_entries(admission, now_ms);
     unlock_admission(admission);
 }

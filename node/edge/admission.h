@@ -1,13 +1,14 @@
-/* Enforces the limits per principal on connections, calls in flight and requests per second (guarantee G8).
+/* Enforces the limits per principal on connections, calls in flight, requests per second and memory (guarantee G8).
  *
- * All edges share one table, which is thread-safe. A principal's entry exists while it has connections or holds
- * memory. */
+ * All edges share one table, which is thread-safe. A principal's entry exists at least while it has connections, calls
+ * or memory. */
 #ifndef LAPSE_NODE_EDGE_ADMISSION_H
 #define LAPSE_NODE_EDGE_ADMISSION_H
 
 #include <stdint.h>
 
 #include "base/result.h"
+#include "node/shared/memory_account.h"
 
 /* Each client connection occupies one slot. The kind of slot follows from the principal's most important role. */
 enum slot_kind { SLOT_NONE, SLOT_OPERATOR, SLOT_ENFORCER, SLOT_OTHER, SLOT_KINDS };
@@ -20,10 +21,6 @@ struct admission_limits {
     uint32_t connections_max; /* For all principals with a role together. */
     uint32_t connections_per_principal;
     uint32_t calls_per_principal; /* Calls in flight, including watches. */
-    /* Maximum bytes of memory reserved for large responses and for the reports of points, for all principals
-     * together. */
-    uint64_t held_max;
-    uint64_t held_per_principal;
     uint32_t requests_per_second; /* Per principal. A burst of one second's worth is allowed. */
 };
 
@@ -47,16 +44,18 @@ bool admission_has_spare_connections(struct admission *admission, const struct a
 /* Counts one request at `now_ms`, on any monotonic clock. Returns RESOURCE_EXHAUSTED if the rate limit is exceeded. */
 lapse_result admission_request(struct admission *admission, struct admission_entry *entry, int64_t now_ms,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Counts a call in flight. Release it with admission_end. */
+/* Counts a call in flight. Release it with admission_end when its stream has closed and its work has completed. */
 lapse_result admission_begin(struct admission *admission, struct admission_entry *entry,
                              struct lapse_error *error) LAPSE_MUST_USE;
 void admission_end(struct admission *admission, struct admission_entry *entry);
 
-/* Reserves memory for a potentially large response before it is computed. Returns RESOURCE_EXHAUSTED if this principal,
- * or all principals together, have too many unread responses. Release the memory with admission_unhold, in parts if
- * necessary. Releasing is allowed even after the principal's last connection has closed. */
-lapse_result admission_hold(struct admission *admission, struct admission_entry *entry, uint64_t bytes,
-                            struct lapse_error *error) LAPSE_MUST_USE;
-void admission_unhold(struct admission *admission, struct admission_entry *entry, uint64_t bytes);
+struct memory_account *admission_account(struct admission_entry *entry);
+/* Like memory_account_check, for a new call. It admits all calls of operators and enforcers, because their revocations
+ * and streams must not depend on the other programs that use the same certificate. */
+lapse_result admission_check_memory(const struct admission_entry *entry, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Sizes the memory for clients from the node's `memory_bytes`, and frees unused entries. Call it periodically, with the
+ * clock of admission_request. */
+void admission_tick(struct admission *admission, uint64_t memory_bytes, int64_t now_ms);
 
 #endif

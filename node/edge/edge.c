@@ -57,7 +57,11 @@ struct core_call *edge_new_connection_call(enum core_op op, struct edge_connecti
 
 struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
-    struct core_call *core_request = edge_new_connection_call(op, edge_connection_of(call), timeout_ms);
+    struct edge_connection *connection = edge_connection_of(call);
+    struct core_call *core_request = edge_new_connection_call(op, connection, timeout_ms);
+    core_request->turn_owner = grpc_connection_stream(connection->grpc)->turn_owner;
+    core_request->reply_turns = connection->edge->turns;
+    core_request->memory.account = admission_account(connection->entry);
     core_request->method = grpc_call_method(call)->path;
     core_request->open_ended = grpc_call_remaining_ms(call) == INT64_MAX;
     core_request->stale = grpc_call_is_flagged(call);
@@ -136,6 +140,7 @@ static bool on_open(struct grpc_connection *grpc, const struct stream_peer *peer
     if (!has_valid_name(connection, peer) || !verify_connection(connection))
         return false;
     connection->entry = admission_enter(connection->edge->admission, peer->principal);
+    connection->memory.account = admission_account(connection->entry);
     metric_add(METRIC_CONNECTIONS, 1);
     edge_slot_open(connection);
     return true;
@@ -222,6 +227,8 @@ static lapse_result admit_call(struct grpc_connection *grpc, const struct grpc_m
         result = check_certificate(grpc, method, error);
     if (lapse_is_ok(result))
         result = admission_request(connection->edge->admission, connection->entry, clock_boot_ms(), error);
+    if (lapse_is_ok(result))
+        result = admission_check_memory(connection->entry, error);
     call_metrics_begun((size_t)(method - connection->edge->methods));
     metric_add(METRIC_CALLS_REFUSED, !lapse_is_ok(result));
     return result;
@@ -248,6 +255,7 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *cau
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
     struct edge *edge = connection->edge;
+    edge_memory_close(connection);
     if (connection->entry != NULL) {
         edge_slot_close(connection);
         admission_leave(edge->admission, connection->entry);
@@ -266,8 +274,12 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *cau
     check_drained(edge);
 }
 
-static const struct grpc_server_handler server_handler = {
-    .on_open = on_open, .admit = admit_call, .on_end = on_end, .on_close = on_close, .transcoder = &json_transcoder};
+static const struct grpc_server_handler server_handler = {.on_open = on_open,
+                                                          .admit = admit_call,
+                                                          .on_end = on_end,
+                                                          .on_close = on_close,
+                                                          .transcoder = &json_transcoder,
+                                                          .on_memory = edge_memory_update};
 
 static bool on_accept(void *arg, struct stream *stream, const char *address)
 {
@@ -303,6 +315,8 @@ static void on_tick(uv_timer_t *timer)
     subscription_scheduler_tick(&edge->scheduler, now_ms);
     snapshot_slots_update(&edge->snapshot_slots, clock_boot_us());
     edge_slots_recheck(edge);
+    admission_tick(edge->admission, (uint64_t)metric_get(METRIC_MEMORY_MAX), now_ms);
+    edge_memory_recheck(edge);
     standby_tick(edge);
     close_logins_of_removed_signers(edge);
     verify_next_connections(edge);
@@ -355,6 +369,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
         return result;
     }
     collect_methods(edge, options->services, options->n_services);
+    edge->turns = tls_turns_acquire(loop);
     mailbox_init(&edge->mailbox, edge->loop, EDGE_MAILBOX_MAX, METRIC_EDGE_MAIL);
     subscription_scheduler_open(edge);
     snapshot_slots_init(&edge->snapshot_slots, &subscription_slots_io);
@@ -418,7 +433,9 @@ void edge_drain(struct edge *edge, uint32_t grace_ms, void (*drained)(void *arg)
 
 void edge_close(struct edge *edge)
 {
+    turns_close(edge->turns);
     mailbox_close(&edge->mailbox);
+    tls_turns_release(edge->turns);
     subscription_scheduler_close(edge);
     standby_close(edge);
     report_batch_close(edge);

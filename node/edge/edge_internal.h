@@ -49,6 +49,8 @@ struct edge_connection {
     uint32_t watches;       /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
     bool has_standby;       /* A Cluster.Standby call is open. */
     bool has_second_stream; /* The connection carries an enforcement point's second stream. */
+    uint32_t point_streams; /* Number of open streams of authorized enforcement points. */
+    struct memory_charge memory; /* edge_memory.c */
     /* edge_slots.c */
     enum slot_kind slot_kind;
     struct core_call *role_lookup; /* The pending lookup of the principal's roles, or NULL. */
@@ -74,6 +76,8 @@ struct edge {
     uint32_t pass;
     /* The next connection whose certificate the current pass verifies, or NULL if the pass is complete. */
     struct edge_connection *unverified;
+    struct edge_connection *unmeasured; /* The next connection for edge_memory_recheck, or NULL for the first. */
+    struct turns *turns;                /* The loop's scheduler. */
     struct tls_listener *listener;
     struct mailbox mailbox;
     struct async_notify ring_wake;
@@ -107,12 +111,13 @@ struct edge_connection *edge_connection_of(const struct grpc_call *call);
  * CALL_TIMEOUT_MS_DEFAULT if it has no deadline. */
 int64_t edge_timeout_of(const struct grpc_call *call);
 /* Creates a core call on behalf of the gRPC call's caller. The core call points to the edge's list of local domains,
- * with which its names are canonicalized. Its `on_response` runs on the edge's loop. */
+ * with which its names are canonicalized. Its `on_response` runs on the edge's loop. Its time and its memory are
+ * charged to the caller. */
 struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t timeout_ms);
 /* Returns a new random grant id. */
 struct grant_id edge_new_grant_id(const struct edge *edge);
 
-/* Like edge_new_call, for a connection without a gRPC call. */
+/* Like edge_new_call, for a connection without a gRPC call. Nothing is charged to the principal. */
 struct core_call *edge_new_connection_call(enum core_op op, struct edge_connection *connection, int64_t timeout_ms);
 
 /* Logs the outcome of a call, which must no longer be at the core. A call that succeeded without writing is logged only
@@ -125,6 +130,14 @@ void edge_log_refused_connection(struct edge_connection *connection, const struc
 void edge_slot_open(struct edge_connection *connection);
 void edge_slot_close(struct edge_connection *connection);
 void edge_slots_recheck(struct edge *edge);
+
+/* edge_memory.c: charges a connection's memory to its principal, and closes the connection if it grows beyond the
+ * principal's share. */
+void edge_memory_update(struct grpc_connection *grpc);
+/* Does the same for some connections on each tick, because a socket's buffers change without a callback, and a share
+ * shrinks when other principals need memory. */
+void edge_memory_recheck(struct edge *edge);
+void edge_memory_close(struct edge_connection *connection);
 
 /* subscription.c: closes all subscriptions at shutdown. */
 void subscription_end_all(struct edge *edge);

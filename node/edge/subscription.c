@@ -250,6 +250,26 @@ static void send_slice(struct subscription *subscription)
 
 /* --- Responses from the core -------------------------------------------------------------------------------------- */
 
+/* Exempts an enforcement point's calls and output from its principal's shares. Thousands of points may have the same
+ * principal, and a point that is delayed or disconnected denies access. */
+static void exempt_point(struct subscription *subscription)
+{
+    struct core_call *call = subscription->core_request;
+    subscription->is_exempt = true;
+    call->turn_owner = TURN_EXEMPT;
+    memory_charge_set(&call->memory, 0);
+    call->memory.account = NULL;
+    edge_connection_of(subscription->grpc)->point_streams++;
+    grpc_connection_set_urgent(grpc_call_connection(subscription->grpc), true);
+}
+
+/* Stops counting the subscription as a call in flight once its stream is closed and the core has responded. */
+static void end_call_if_done(struct subscription *subscription)
+{
+    if (subscription->grpc == NULL && !subscription->waits && subscription->entry != NULL)
+        admission_end(subscription->edge->admission, subscription->entry);
+}
+
 /* Handles the response to the opening call, to a request for a snapshot's slice, or to a recheck of the roles. */
 static void on_core_response(struct core_call *call)
 {
@@ -257,6 +277,7 @@ static void on_core_response(struct core_call *call)
     CHECK(subscription->waits);
     subscription->waits = false;
     if (subscription->stage == SUBSCRIPTION_ENDED) {
+        end_call_if_done(subscription);
         subscription_release(subscription);
         return;
     }
@@ -268,6 +289,8 @@ static void on_core_response(struct core_call *call)
     if (call->error.code != LAPSE_OK) {
         subscription_end(subscription, call->error.code, call->error.message);
     } else if (subscription->stage == SUBSCRIPTION_OPENING) {
+        if (subscription->handler->is_point)
+            exempt_point(subscription);
         subscription->handler->opened(subscription);
     } else if (call->op != subscription->opening_op) {
         send_slice(subscription);
@@ -276,6 +299,8 @@ static void on_core_response(struct core_call *call)
         subscription->recheck = false;
         buf_free(&call->response);
     }
+    if (!subscription->waits)
+        core_call_count_memory(call);
     subscription_pump(subscription);
     subscription_release(subscription);
 }
@@ -365,7 +390,10 @@ void subscription_pump(struct subscription *subscription)
 void subscription_writable(struct subscription *subscription)
 {
     subscription->writable = true;
-    subscription_pump(subscription);
+    if (subscription->handler->is_point)
+        subscription_pump(subscription);
+    else /* All watches of a connection can become writable at once, which is too much work for one turn. */
+        subscription_scheduler_continue_watch(subscription);
 }
 
 /* Returns the boot time from which this subscription must be closed because no quorum has confirmed the ring recently.
@@ -435,10 +463,11 @@ void subscription_end_all(struct edge *edge)
 void subscription_closed(struct subscription *subscription)
 {
     become_ended(subscription);
-    if (subscription->entry != NULL)
-        admission_end(subscription->edge->admission, subscription->entry);
+    if (subscription->is_exempt && --edge_connection_of(subscription->grpc)->point_streams == 0)
+        grpc_connection_set_urgent(grpc_call_connection(subscription->grpc), false);
     subscription_scheduler_leave(&subscription->edge->scheduler, subscription);
     subscription->grpc = NULL;
+    end_call_if_done(subscription);
     subscription_release(subscription);
 }
 

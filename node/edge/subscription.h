@@ -80,6 +80,7 @@ struct subscription {
     struct admission_entry *entry;
     enum subscription_stage stage;
     bool writable;
+    bool is_exempt;              /* The core has authorized an enforcement point, which is exempt from the shares. */
     bool recheck;                /* Roles may have changed. */
     bool has_events_in_snapshot; /* The subscriber accepts events within a snapshot. */
     bool scans_locks;            /* SNAPSHOT: all grants have been sent. */
@@ -101,7 +102,9 @@ struct subscription {
     struct event_index_member in_index;
     bool has_current_keys;            /* `in_index` has the keys for the current content of `core_request`. */
     bool is_idle;                     /* No event from the cursor up to the scheduler's cursor matches the keys. */
-    struct subscription_queue *queue; /* The queue in which the subscription waits to be served, or NULL. */
+    struct subscription_queue *queue; /* The queue in which a point waits to be served, or NULL. */
+    struct fair_entry in_due_watches; /* A watch waits there for a slice, and then for its `turn`. */
+    struct turn turn;
     TAILQ_ENTRY(subscription) in_all, in_queue, in_slot;
     uint32_t slot;
     int64_t due_ms; /* When the subscription is served even without new events. */

@@ -35,6 +35,12 @@ static void enqueue_subscription(struct subscription_queue *queue, struct subscr
     TAILQ_INSERT_TAIL(queue, subscription, in_queue);
 }
 
+static void enqueue_watch(struct subscription *watch)
+{
+    if (!watch->in_due_watches.is_queued && !turn_is_waiting(&watch->turn))
+        fair_queue_put(&watch->edge->scheduler.due_watches, watch->core_request->turn_owner, &watch->in_due_watches);
+}
+
 /* Puts the subscription on the timer wheel, at most one rotation ahead. A subscription that is due later is visited
  * after one rotation and then scheduled again. */
 static void schedule_recheck(struct subscription_scheduler *scheduler, struct subscription *subscription,
@@ -55,6 +61,8 @@ void subscription_scheduler_join(struct subscription_scheduler *scheduler, struc
 void subscription_scheduler_leave(struct subscription_scheduler *scheduler, struct subscription *subscription)
 {
     dequeue_subscription(subscription);
+    fair_queue_remove(&scheduler->due_watches, &subscription->in_due_watches);
+    turns_cancel(subscription->edge->turns, &subscription->turn);
     event_index_remove(&scheduler->index, &subscription->in_index);
     subscription->is_idle = false;
     TAILQ_REMOVE(&scheduler->all, subscription, in_all);
@@ -109,7 +117,9 @@ void subscription_scheduler_await_any_event(struct subscription *subscription)
 static void wake_subscription(struct subscription *subscription)
 {
     subscription_scheduler_end_idle(subscription);
-    if (subscription->queue == NULL)
+    if (!subscription->handler->is_point)
+        enqueue_watch(subscription);
+    else if (subscription->queue == NULL)
         enqueue_subscription(&subscription->edge->scheduler.due_by_event, subscription);
 }
 
@@ -150,53 +160,100 @@ static void restart_cursor(struct subscription_scheduler *scheduler, struct ring
 
 /* --- Slices ------------------------------------------------------------------------------------------------------- */
 
-static void charge_slice(struct subscription_scheduler *scheduler, size_t cost)
-{
-    scheduler->left -= cost < scheduler->left ? cost : scheduler->left;
-}
-
 void subscription_scheduler_spend(struct subscription_scheduler *scheduler, size_t bytes)
 {
-    charge_slice(scheduler, VISIT_COST + bytes);
+    scheduler->spent += VISIT_COST + bytes;
 }
 
-static struct subscription *first_due(const struct subscription_scheduler *scheduler)
+static struct subscription *first_due_point(const struct subscription_scheduler *scheduler)
 {
     return TAILQ_FIRST(TAILQ_EMPTY(&scheduler->due_by_time) ? &scheduler->due_by_event : &scheduler->due_by_time);
 }
 
-static void serve_subscription(struct subscription_scheduler *scheduler, struct subscription *subscription,
-                               const struct subscription_progress *progress)
+static bool is_any_due(const struct subscription_scheduler *scheduler)
 {
-    dequeue_subscription(subscription);
-    charge_slice(scheduler, VISIT_COST);
-    size_t left = scheduler->left;
+    return first_due_point(scheduler) != NULL || !fair_queue_is_empty(&scheduler->due_watches);
+}
+
+static struct subscription_progress read_progress(const struct edge *edge)
+{
+    struct subscription_progress progress = {.now_ms = clock_boot_ms()};
+    uint64_t oldest = 0;
+    /* Read this before ring_bounds, so that the bounds include every event committed before this time. */
+    progress.confirmed_ms = ring_confirmed_ms(core_ring(edge->core));
+    ring_bounds(core_ring(edge->core), &progress.epoch, &oldest, &progress.revision);
+    return progress;
+}
+
+static void serve_subscription(struct subscription *subscription, const struct subscription_progress *progress)
+{
+    struct subscription_scheduler *scheduler = &subscription->edge->scheduler;
+    scheduler->spent += VISIT_COST;
+    const size_t spent = scheduler->spent;
     subscription_serve(subscription, progress);
-    if (scheduler->left == left)
+    if (scheduler->spent == spent)
         return;
-    charge_slice(scheduler, SEND_COST);
+    scheduler->spent += SEND_COST;
     if (subscription->grpc != NULL)
         grpc_call_flush(subscription->grpc); /* This may free the subscription. */
+}
+
+/* Starts a new budget, and returns the time until which it may be exceeded. If long turns have prolonged the iteration,
+ * subscriptions get as much time again. A fan-out would otherwise wait for a long turn after each slice. */
+static uint64_t begin_slice(struct edge *edge)
+{
+    edge->scheduler.spent = 0;
+    return uv_hrtime() + turns_overrun_ns(edge->turns);
+}
+
+static bool has_budget(const struct subscription_scheduler *scheduler, uint64_t until_ns)
+{
+    return scheduler->spent < SLICE_COST || uv_hrtime() < until_ns;
+}
+
+static void serve_points(struct edge *edge)
+{
+    const struct subscription_progress progress = read_progress(edge);
+    const uint64_t until_ns = begin_slice(edge);
+    struct subscription *point;
+    while (has_budget(&edge->scheduler, until_ns) && (point = first_due_point(&edge->scheduler)) != NULL) {
+        dequeue_subscription(point);
+        serve_subscription(point, &progress);
+    }
+}
+
+static void run_watch_turn(struct turn *turn)
+{
+    struct subscription *watch = CONTAINER_OF(turn, struct subscription, turn);
+    const struct subscription_progress progress = read_progress(watch->edge);
+    serve_subscription(watch, &progress);
+}
+
+static void serve_watches(struct edge *edge)
+{
+    struct subscription_scheduler *scheduler = &edge->scheduler;
+    const uint64_t until_ns = begin_slice(edge);
+    while (has_budget(scheduler, until_ns) && !fair_queue_is_empty(&scheduler->due_watches)) {
+        struct subscription *watch =
+            CONTAINER_OF(fair_queue_take(&scheduler->due_watches), struct subscription, in_due_watches);
+        /* A turn that waits is charged in advance, so that the principal's calls do not queue behind all its watches. */
+        scheduler->spent += turns_have_time(edge->turns) ? 0 : SEND_COST;
+        watch->turn.run = run_watch_turn;
+        turns_run(edge->turns, watch->core_request->turn_owner, &watch->turn);
+    }
 }
 
 static void on_slice(uv_check_t *check)
 {
     struct edge *edge = check->data;
     struct subscription_scheduler *scheduler = &edge->scheduler;
-    struct subscription *subscription = NULL;
-    struct subscription_progress progress = {.now_ms = clock_boot_ms()};
-    uint64_t oldest = 0;
     /* The gathered reports share the wakeup, and reach the leader together with the acknowledgements. */
     if (scheduler->wakes_core && !report_batch_submit(edge))
         core_points_wake(edge->core);
     scheduler->wakes_core = false;
-    /* Read this before ring_bounds, so that the bounds include every event committed before this time. */
-    progress.confirmed_ms = ring_confirmed_ms(core_ring(edge->core));
-    ring_bounds(core_ring(edge->core), &progress.epoch, &oldest, &progress.revision);
-    scheduler->left = SLICE_COST;
-    while (scheduler->left > 0 && (subscription = first_due(scheduler)) != NULL)
-        serve_subscription(scheduler, subscription, &progress);
-    if (first_due(scheduler) != NULL || scheduler->wakes_core) {
+    serve_points(edge);
+    serve_watches(edge);
+    if (is_any_due(scheduler) || scheduler->wakes_core) {
         /* Yield only occasionally, because another busy thread would otherwise interrupt even a short fan-out. */
         if (uv_hrtime() - scheduler->ran_from_ns >= RUN_NS) {
             thread_let_others();
@@ -220,6 +277,7 @@ void subscription_scheduler_open(struct edge *edge)
     TAILQ_INIT(&scheduler->all);
     TAILQ_INIT(&scheduler->due_by_time);
     TAILQ_INIT(&scheduler->due_by_event);
+    fair_queue_init(&scheduler->due_watches);
     ring_bounds(core_ring(edge->core), &scheduler->epoch, &oldest, &scheduler->revision);
     for (uint32_t i = 0; i < SUBSCRIPTION_SLOTS; i++)
         TAILQ_INIT(&scheduler->slots[i]);
@@ -237,7 +295,7 @@ void subscription_scheduler_close(struct edge *edge)
 
 static void run_if_due(struct subscription_scheduler *scheduler)
 {
-    if (first_due(scheduler) == NULL && !scheduler->wakes_core)
+    if (!is_any_due(scheduler) && !scheduler->wakes_core)
         return;
     if (!uv_is_active((uv_handle_t *)&scheduler->slice))
         scheduler->ran_from_ns = uv_hrtime();
@@ -252,7 +310,7 @@ void subscription_scheduler_ring_grew(struct edge *edge)
         restart_cursor(scheduler, core_ring(edge->core));
     /* Another entry often follows, such as the receipts of a revocation. The gathered reports must not miss it merely
      * because no point of this edge will send an acknowledgement. */
-    if (first_due(scheduler) == NULL)
+    if (!is_any_due(scheduler))
         (void)report_batch_submit(edge);
     run_if_due(scheduler);
 }
@@ -261,6 +319,13 @@ void subscription_scheduler_resume(struct subscription *subscription)
 {
     wake_subscription(subscription);
     run_if_due(&subscription->edge->scheduler);
+}
+
+void subscription_scheduler_continue_watch(struct subscription *watch)
+{
+    subscription_scheduler_end_idle(watch);
+    watch->turn.run = run_watch_turn;
+    turns_queue(watch->edge->turns, watch->core_request->turn_owner, &watch->turn);
 }
 
 void subscription_scheduler_message_queued(struct subscription_scheduler *scheduler)
@@ -278,7 +343,11 @@ void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64
         TAILQ_REMOVE(slot, subscription, in_slot);
         /* The subscription is about to be served, which sets its next due time. */
         schedule_recheck(scheduler, subscription, now_ms);
-        if (subscription->due_ms <= now_ms && subscription->queue != &scheduler->due_by_time)
+        if (subscription->due_ms > now_ms)
+            continue;
+        if (!subscription->handler->is_point)
+            enqueue_watch(subscription);
+        else if (subscription->queue != &scheduler->due_by_time)
             enqueue_subscription(&scheduler->due_by_time, subscription);
     }
     run_if_due(scheduler);

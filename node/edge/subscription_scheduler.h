@@ -15,6 +15,9 @@
  * until thousands of subscribers are served, and a connection's memory is still in the CPU cache when its bytes are
  * encrypted.
  *
+ * Enforcement points and watches have separate queues and budgets, so that no point waits behind watches. Watches are
+ * served round-robin by principal, each in a turn (base/turns.h).
+ *
  * A subscription that was served and matches another event joins the back of the queue. No waiting subscription loses
  * its position, and one that is served late gets the earlier and the new events together.
  *
@@ -27,6 +30,7 @@
 #include <sys/queue.h>
 #include <uv.h>
 
+#include "base/fair_queue.h"
 #include "node/edge/event_index.h"
 
 struct edge;
@@ -39,7 +43,8 @@ TAILQ_HEAD(subscription_queue, subscription);
 
 struct subscription_scheduler {
     struct subscription_queue all;
-    struct subscription_queue due_by_time, due_by_event; /* These queues are served in this order. */
+    struct subscription_queue due_by_time, due_by_event; /* Points. These queues are served in this order. */
+    struct fair_queue due_watches;                       /* By principal. */
     struct event_index index;
     uint64_t epoch, revision; /* The cursor. All events up to it were looked up in the index. */
     /* A timer wheel with one slot per tick, for visiting each subscription independently of the ring. With thousands of
@@ -47,7 +52,7 @@ struct subscription_scheduler {
     struct subscription_queue slots[SUBSCRIPTION_SLOTS];
     uint32_t slot;
     bool wakes_core;      /* The core must be woken before the next slice. */
-    size_t left;          /* Remaining budget for serving subscriptions in this loop iteration, in bytes. */
+    size_t spent;         /* The used part of the current slice's budget, in bytes. */
     uint64_t ran_from_ns; /* When the thread last started to run without yielding the CPU. */
     uv_check_t slice;     /* Active while a subscription is due. */
     uv_idle_t awake;      /* Active with `slice`. Keeps the loop from sleeping between two slices. */
@@ -71,6 +76,8 @@ void subscription_scheduler_join(struct subscription_scheduler *scheduler, struc
 void subscription_scheduler_leave(struct subscription_scheduler *scheduler, struct subscription *subscription);
 /* Queues a subscription that can continue without a new event. */
 void subscription_scheduler_resume(struct subscription *subscription);
+/* Queues a turn for a watch whose connection has become writable. A watch that catches up needs no slice. */
+void subscription_scheduler_continue_watch(struct subscription *watch);
 /* Makes a subscription idle, unless its cursor is before the scheduler's cursor. It must be streaming, or in a paused
  * snapshot with events. Its `core_request` must not be at the core. */
 void subscription_scheduler_begin_idle(struct subscription *subscription);

@@ -221,7 +221,7 @@ class Floods(unittest.TestCase):
             f"silent readers: {grown} MiB more, p99 of normal calls {normal.p99_ms():.1f} ms, "
             f"longest {1000 * max(normal.times):.1f} ms"
         )
-        # The limit allows 128 MiB of pages and 1024 watches of 128 KiB. A sanitizer needs additional memory.
+        # The shares allow at most 342 MiB of pages, and 1024 watches. A sanitizer needs additional memory.
         self.assertLess(grown, 600 if not h.is_sanitized() else 1800)
         for raw in silent:
             raw.close()

@@ -39,6 +39,8 @@ lapse_result login_call_core(struct login_exchange *exchange, struct core_call *
     exchange->call = call;
     call->owner = exchange;
     call->on_response = on_core_response;
+    /* The callers are anonymous, so they get one share of the core loop together. */
+    call->turn_owner = turns_owner("login port");
     exchange->next = next;
     /* Suspend first, because the response may arrive before core_submit returns. */
     MHD_suspend_connection(exchange->connection);

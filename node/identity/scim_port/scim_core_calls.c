@@ -46,6 +46,7 @@ static bool submit_once(struct core_request *request, struct lapse_error *error)
     struct core_call *call = core_call_new(request->command == NULL ? CORE_READ_STORE : CORE_SYSTEM_WRITE, "", CALL_MS);
     call->owner = request;
     call->on_response = on_core_response;
+    call->turn_owner = turns_owner(request->exchange->client_name);
     call->state.read_store = read_as_client;
     if (request->command != NULL && !lapse_is_ok(command_accept(request->command, &call->write.command, error))) {
         core_call_free(call);

@@ -8,3 +8,5 @@ unit_programs += {'base': [files(
   'test_replace_file.c',
   'test_worker_pool.c',
 ) + stream_pair, net_dep]}
+# This program replaces the clock.
+unit_programs += {'turns': [files('test_turns.c'), base_dep]}

@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
+#include "base/turns.h"
 #include "net/round_trip.h"
 #include "net/tls/tls.h"
 #include "net/tls/tls_watch.h"
@@ -75,10 +76,21 @@ struct segment {
     uint8_t data[];
 };
 
+/* Drives the real scheduler of an edge's loop, as net/tls/tls_loop.c does. */
+struct loop_turns {
+    LIST_ENTRY(loop_turns) entry;
+    struct process *process;
+    struct turns turns;
+    uv_prepare_t prepare;
+    uv_check_t check;
+    uv_idle_t idle;
+};
+
 static struct {
     struct route routes[HOSTS_MAX][HOSTS_MAX];
     int64_t distance_us, segment_bytes;
     LIST_HEAD(, tls_listener) listeners;
+    LIST_HEAD(, loop_turns) turns;
     struct socket **sockets; /* Indexed by descriptor; descriptors are not reused. */
     int n_sockets;
 } network;
@@ -302,6 +314,54 @@ void network_reset_connections(const struct host *host)
             receive_reset(network.sockets[fd], 0);
 }
 
+/* --- Turns -------------------------------------------------------------------------------------------------------- */
+
+static void on_turns_idle(uv_idle_t *idle)
+{
+}
+
+static void on_turns_prepare(uv_prepare_t *prepare)
+{
+    struct loop_turns *loop = CONTAINER_OF(prepare, struct loop_turns, prepare);
+    CHECK((turns_are_waiting(&loop->turns) ? uv_idle_start(&loop->idle, on_turns_idle) : uv_idle_stop(&loop->idle)) ==
+          0);
+}
+
+static void on_turns_check(uv_check_t *check)
+{
+    turns_serve(&CONTAINER_OF(check, struct loop_turns, check)->turns);
+}
+
+struct turns *tls_turns_acquire(uv_loop_t *uv)
+{
+    struct loop_turns *loop = mem_calloc(1, sizeof *loop);
+    loop->process = process_current();
+    turns_init(&loop->turns);
+    CHECK(uv_prepare_init(uv, &loop->prepare) == 0 && uv_prepare_start(&loop->prepare, on_turns_prepare) == 0);
+    CHECK(uv_check_init(uv, &loop->check) == 0 && uv_check_start(&loop->check, on_turns_check) == 0);
+    CHECK(uv_idle_init(uv, &loop->idle) == 0);
+    LIST_INSERT_HEAD(&network.turns, loop, entry);
+    return &loop->turns;
+}
+
+void tls_turns_release(struct turns *turns)
+{
+    struct loop_turns *loop = CONTAINER_OF(turns, struct loop_turns, turns);
+    CHECK(!turns_are_waiting(turns));
+    uv_close((uv_handle_t *)&loop->prepare, NULL);
+    uv_close((uv_handle_t *)&loop->check, NULL);
+    uv_close((uv_handle_t *)&loop->idle, NULL);
+}
+
+static struct turns *find_turns(const struct socket *socket)
+{
+    struct loop_turns *loop;
+    LIST_FOREACH (loop, &network.turns, entry)
+        if (loop->process == socket->process && loop->check.loop == socket->loop && !socket->options.urgent)
+            return &loop->turns;
+    return NULL;
+}
+
 /* --- The process side --------------------------------------------------------------------------------------------- */
 
 static lapse_result write_stream(struct stream *stream, struct slice bytes)
@@ -344,6 +404,17 @@ static void close_stream(struct stream *stream, const struct lapse_error *error)
     notify_process(socket);
 }
 
+size_t tls_stream_measure_memory(struct stream *stream, bool is_exact)
+{
+    const struct socket *socket = CONTAINER_OF(stream, struct socket, stream);
+    return socket->unsent.len + socket->unread.len;
+}
+
+void tls_stream_reset(struct stream *stream, const struct lapse_error *cause)
+{
+    close_stream(stream, cause);
+}
+
 static void announce_connection(struct socket *socket)
 {
     const struct tls_listener *listener = socket->listener;
@@ -370,6 +441,8 @@ static void receive_handshake(struct socket *socket)
     struct stream_peer peer = socket->remote->identity->peer;
     strcpy(peer.address, socket->remote_host->name);
     socket->state = SOCKET_OPEN;
+    socket->stream.turns = find_turns(socket);
+    socket->stream.turn_owner = turns_owner(peer.principal);
     if (socket->stream.handler.on_open != NULL)
         socket->stream.handler.on_open(&socket->stream, &peer);
 }

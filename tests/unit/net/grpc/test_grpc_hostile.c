@@ -3,6 +3,7 @@
  * client against invalid responses. */
 #include <stdatomic.h>
 
+#include "base/turns.h"
 #include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/limits.h"
@@ -653,6 +654,62 @@ Test(grpc_hostile, pending_responses_on_a_connection_are_bounded)
     run_until_answered(1);
     expect(has_response_header("grpc-status: 8\n"), "%s", raw.headers);
     end_server();
+}
+
+static void run_loop_repeatedly(void)
+{
+    for (int i = 0; i < 20; i++)
+        run_loop();
+}
+
+Test(grpc_hostile, G8_a_response_counts_as_memory_until_its_last_byte_is_sent)
+{
+    static const char message[16000];
+    begin_server(NULL);
+    raw_send(&raw, RAW_PREFACE, strlen(RAW_PREFACE));
+    raw_frame(&raw, F_SETTINGS, 0, 0, "\0\4\0\0\x3e\x80", 6); /* The window is 16,000 bytes. */
+    run_loop_repeatedly();
+    const size_t idle_bytes = grpc_connection_memory(connection);
+    raw_headers(&raw, END_HEADERS, 1, unary_fields);
+    raw_frame(&raw, F_DATA, 0, 1, "\0\0\0\x3e\x80", 5);
+    raw_frame(&raw, F_DATA, END_STREAM, 1, message, sizeof message);
+    while (raw.data.len < sizeof message)
+        run_loop();
+    expect_gt(grpc_connection_memory(connection), idle_bytes + sizeof message);
+    raw_frame(&raw, F_WINDOW_UPDATE, 0, 1, "\0\0\0\5", 4);
+    run_until_answered(1);
+    expect_lt(grpc_connection_memory(connection), idle_bytes + sizeof message / 4);
+    end_server();
+}
+
+Test(grpc_hostile, G8_the_frames_of_one_read_and_their_responses_wait_for_turns)
+{
+    enum { CALLS = 50 };
+    static struct turns turns;
+    begin_server(NULL);
+    send_preface();
+    run_loop_repeatedly();
+    turns_init(&turns);
+    grpc_connection_stream(connection)->turns = &turns;
+    grpc_connection_stream(connection)->turn_owner = 1;
+    turns_exhaust(&turns);
+    for (uint32_t id = 1; id < 2 * CALLS; id += 2) {
+        raw_headers(&raw, END_HEADERS, id, unary_fields);
+        raw_message(&raw, END_STREAM, id, 0, 1, "x");
+    }
+    run_loop_repeatedly();
+    expect_eq(grpc_connection_calls(connection), 1);
+    expect_eq(raw.ends, 0);
+    while (raw.ends < CALLS) {
+        turns_serve(&turns);
+        run_loop();
+    }
+    turns_exhaust(&turns);
+    raw_headers(&raw, END_HEADERS | END_STREAM, 2 * CALLS + 1, unary_fields);
+    run_loop_repeatedly();
+    expect_eq(raw.ends, CALLS, "output waits too");
+    end_server();
+    expect_not(turns_are_waiting(&turns), "a closed connection leaves no turn behind");
 }
 
 /* --- invalid responses from a server ------------------------------------------------------------------------------ */

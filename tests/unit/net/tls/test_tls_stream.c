@@ -317,7 +317,7 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
     const struct tls_stream *served = (const struct tls_stream *)server.stream;
     struct tls_handshakes *handshakes = &served->loop->handshakes;
-    RUN_UNTIL(served->queue_entry.is_queued);
+    RUN_UNTIL(turn_is_waiting(&served->input_turn));
     is_burst = true;
     for (size_t i = 0; i < BURST_SIZE; i++)
         connect_as("user", NULL, &clients[i]);
@@ -328,7 +328,7 @@ Test(tls_stream, established_streams_precede_a_handshake_burst_which_still_compl
         handshakes->credit_ns = -1000 * (int64_t)LIMIT_ITERATION_NS;
         (void)usleep(300 * 1000);
         (void)uv_run(&loop, UV_RUN_ONCE);
-        is_busy = served->loop->read_ns >= LIMIT_ITERATION_NS;
+        is_busy = !turns_have_time(&served->loop->turns);
         if (is_busy)
             expect(handshakes->credit_ns < -910 * (int64_t)LIMIT_ITERATION_NS && burst_opened == opened);
     }
@@ -407,7 +407,8 @@ static unsigned count_queued(const struct end *servers, bool is_polled)
     unsigned n = 0;
     for (int i = 0; i < EXPENSIVE_STREAMS; i++) {
         const struct tls_stream *stream = (const struct tls_stream *)servers[i].stream;
-        n += stream->queue_entry.is_queued && (uv_is_active((const uv_handle_t *)&stream->tcp) != 0) == is_polled;
+        n +=
+            turn_is_waiting(&stream->input_turn) && (uv_is_active((const uv_handle_t *)&stream->tcp) != 0) == is_polled;
     }
     return n;
 }
@@ -467,7 +468,7 @@ Test(tls_stream, a_close_while_its_input_is_queued_calls_back_once)
     RUN_UNTIL(client.opened && server.opened);
     server.busy_ns = LIMIT_ITERATION_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
-    RUN_UNTIL(((struct tls_stream *)server.stream)->queue_entry.is_queued);
+    RUN_UNTIL(turn_is_waiting(&((struct tls_stream *)server.stream)->input_turn));
     stream_close(server.stream, NULL);
     close_both(&client);
 }

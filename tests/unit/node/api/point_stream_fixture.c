@@ -21,15 +21,12 @@
 struct fixture f;
 
 static uv_loop_t loop;
+static struct turns turns;
 static struct edge_connection server;
 static struct grpc_channel *channel;
 static bool channel_closed, server_closed;
-static const struct admission_limits admission_limits = {.connections_max = 3,
-                                                         .connections_per_principal = 3,
-                                                         .calls_per_principal = 2,
-                                                         .held_max = 1 << 20,
-                                                         .held_per_principal = 1 << 20,
-                                                         .requests_per_second = 1000};
+static const struct admission_limits admission_limits = {
+    .connections_max = 3, .connections_per_principal = 3, .calls_per_principal = 2, .requests_per_second = 1000};
 static const struct stream_peer point_peer = {.principal = "spiffe://example.org/workload/proxy1"};
 static const struct stream_peer node_peer = {.principal = "spiffe://example.org/lapse/node/1"};
 
@@ -413,7 +410,8 @@ void fixture_begin(void)
     buf_init(&f.locks[0], 1 << 20);
     buf_init(&f.locks[1], 1 << 20);
     CHECK(uv_loop_init(&loop) == 0);
-    f.edge = (struct edge){.loop = &loop, .config = &config};
+    turns_init(&turns);
+    f.edge = (struct edge){.loop = &loop, .config = &config, .turns = &turns};
     for (int path = 0; path < POINT_PATHS; path++)
         fair_queue_init(&f.edge.windows[path].line);
     report_batch_open(&f.edge);

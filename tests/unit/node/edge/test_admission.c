@@ -2,14 +2,11 @@
 #include <stdio.h>
 
 #include "node/edge/admission.h"
+#include "node/limits.h"
 #include "tests/unit/unit.h"
 
-static const struct admission_limits limits = {.connections_max = 800,
-                                               .connections_per_principal = 500,
-                                               .calls_per_principal = 2,
-                                               .held_max = 150,
-                                               .held_per_principal = 100,
-                                               .requests_per_second = 10};
+static const struct admission_limits limits = {
+    .connections_max = 800, .connections_per_principal = 500, .calls_per_principal = 2, .requests_per_second = 10};
 
 /* Makes up to `n` connections as `principal`, and returns how many were admitted. */
 static uint32_t fill_slots(struct admission *admission, const char *principal, enum slot_kind kind, uint32_t n)
@@ -117,22 +114,71 @@ Test(admission, G8_bounded_requests_per_second_with_a_burst_of_one_second)
     admission_free(admission);
 }
 
+#define MIB (1024u * 1024)
+
+/* Charges memory to a new principal until its calls are rejected. */
+static struct memory_charge fill_memory(struct admission *admission, const char *principal)
+{
+    struct lapse_error error;
+    struct admission_entry *entry = admission_enter(admission, principal);
+    struct memory_charge charge = {admission_account(entry)};
+    while (lapse_is_ok(admission_check_memory(entry, &error)))
+        memory_charge_set(&charge, charge.bytes + MIB);
+    admission_leave(admission, entry);
+    return charge;
+}
+
 Test(admission, G8_bounded_response_memory_per_principal_and_in_total)
 {
     struct admission *admission = admission_new(&limits);
-    struct admission_entry *a = admission_enter(admission, "a"), *b = admission_enter(admission, "b");
+    admission_tick(admission, 1200 * MIB, 0);
+    struct memory_charge a = fill_memory(admission, "a"), b = fill_memory(admission, "b");
+    expect_eq(a.bytes, 101 * MIB, "a third of a quarter");
+    expect_eq(b.bytes, 67 * MIB, "a third of the rest");
+    expect_not(memory_account_is_overdrawn(a.account), "errors precede the loss of connections");
+    (void)fill_memory(admission, "c");
+    expect(memory_account_is_overdrawn(a.account), "a share shrinks when other principals need memory");
+    expect_not(memory_account_is_overdrawn(b.account));
+
+    admission_tick(admission, 1200 * MIB, 60000);
+    expect_eq(fill_memory(admission, "a").bytes, 0, "a disconnected client still holds its pending responses");
+    memory_charge_set(&a, 0);
+    expect_gt(fill_memory(admission, "a").bytes, 0, "released memory can be held again");
+    admission_free(admission);
+}
+
+Test(admission, G8_full_memory_rejects_no_call_of_a_modest_principal_or_of_an_operator)
+{
+    struct admission *admission = admission_new(&limits);
+    struct admission_entry *modest = admission_enter(admission, "a"), *greedy = admission_enter(admission, "b");
     struct lapse_error error;
-    expect(lapse_is_ok(admission_hold(admission, a, 100, &error)));
-    expect_eq(admission_hold(admission, a, 1, &error).code, LAPSE_RESOURCE_EXHAUSTED);
-    expect_eq(admission_hold(admission, b, 60, &error).code, LAPSE_RESOURCE_EXHAUSTED, "150 for all");
-    expect(lapse_is_ok(admission_hold(admission, b, 50, &error)));
-    admission_unhold(admission, a, 40);
-    expect(lapse_is_ok(admission_hold(admission, b, 40, &error)), "released memory can be held again");
-    admission_unhold(admission, b, 90);
-    admission_leave(admission, b);
-    admission_leave(admission, a);
-    expect_eq(admission_enter(admission, "a"), a, "a disconnected client still holds its pending responses");
-    admission_unhold(admission, a, 60);
-    admission_leave(admission, a);
+    enum slot_kind slot = SLOT_NONE;
+    memory_charge_set(&(struct memory_charge){admission_account(greedy)}, LIMIT_CLIENT_MEMORY_MAX);
+    memory_charge_set(&(struct memory_charge){admission_account(modest)}, LIMIT_PRINCIPAL_MEMORY_MIN);
+    expect(lapse_is_ok(admission_check_memory(modest, &error)));
+    expect(lapse_is_ok(admission_take_slot(admission, greedy, &slot, SLOT_OPERATOR, &error)));
+    expect(lapse_is_ok(admission_check_memory(greedy, &error)));
+    expect(lapse_is_ok(admission_take_slot(admission, greedy, &slot, SLOT_OTHER, &error)));
+    expect_eq(admission_check_memory(greedy, &error).code, LAPSE_RESOURCE_EXHAUSTED);
+    admission_free(admission);
+}
+
+Test(admission, G8_reconnecting_resets_neither_the_rate_nor_the_calls_in_flight)
+{
+    struct admission *admission = admission_new(&limits);
+    struct admission_entry *entry = admission_enter(admission, "p");
+    struct lapse_error error;
+    while (lapse_is_ok(admission_request(admission, entry, 60000, &error)))
+        continue;
+    admission_leave(admission, entry);
+    admission_tick(admission, 0, 60000);
+    entry = admission_enter(admission, "p");
+    expect_eq(admission_request(admission, entry, 60000, &error).code, LAPSE_RESOURCE_EXHAUSTED);
+
+    while (lapse_is_ok(admission_begin(admission, entry, &error)))
+        continue;
+    admission_leave(admission, entry);
+    admission_tick(admission, 0, 120000);
+    expect_eq(admission_begin(admission, admission_enter(admission, "p"), &error).code, LAPSE_RESOURCE_EXHAUSTED);
     admission_free(admission);
 }

@@ -38,6 +38,7 @@ struct watcher {
 static struct {
     uv_loop_t loop;
     struct edge edge;
+    struct turns turns;
     struct ring *ring;
     struct watcher watchers[WATCHES];
     struct watcher asker; /* A client that has no watch, but makes the unary call `question`. */
@@ -45,11 +46,18 @@ static struct {
     struct mail mail;
     bool answered;
     uint32_t turn;
+    uint64_t now_ns;
     const char *resources[EVENTS_MAX]; /* The resource of each event, by its revision after FIRST. */
     const char *guards; /* If it is set, the callers are enforcers for this scope. Otherwise they are operators. */
 } f;
 
 /* --- replacements for the edge's connections and the core --------------------------------------------------------- */
+
+/* Replaces libuv's function, so that only the test decides how long a turn takes. */
+uint64_t uv_hrtime(void)
+{
+    return f.now_ns;
+}
 
 struct edge_connection *edge_connection_of(const struct grpc_call *call)
 {
@@ -66,6 +74,9 @@ struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t
     struct core_call *request =
         core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
     request->reply_to = &edge_connection_of(call)->edge->mailbox;
+    request->reply_turns = &f.turns;
+    /* The last watcher has a principal of its own. */
+    request->turn_owner = edge_connection_of(call) == &f.watchers[WATCHES - 1].server ? 2 : 1;
     return request;
 }
 
@@ -228,6 +239,7 @@ static void run_iteration(void)
     f.turn++;
     ring_confirm(f.ring, clock_boot_ms());
     (void)uv_run(&f.loop, UV_RUN_NOWAIT);
+    turns_serve(&f.turns);
 }
 
 static void run_iterations(int n)
@@ -274,7 +286,8 @@ static void setup(void)
                                                    .requests_per_second = 10000};
     size_t n = 0;
     CHECK(uv_loop_init(&f.loop) == 0);
-    f.edge = (struct edge){.loop = &f.loop, .config = &config, .admission = admission_new(&limits)};
+    turns_init(&f.turns);
+    f.edge = (struct edge){.loop = &f.loop, .turns = &f.turns, .config = &config, .admission = admission_new(&limits)};
     f.ring = ring_new(1024, 64 << 20);
     ring_reset(f.ring, EPOCH, FIRST, NULL);
     mailbox_init(&f.edge.mailbox, &f.loop, 1024, METRIC_EDGE_MAIL);
@@ -385,6 +398,29 @@ Test(subscription_scheduler, no_subscriber_starves_under_continuous_events)
     (void)until_all_are_at(FIRST + 301);
 }
 
+Test(subscription_scheduler, G8_a_watch_does_not_wait_for_the_watches_of_another_principal)
+{
+    for (uint64_t revision = FIRST + 1; revision <= FIRST + 2; revision++) { /* The index may reverse the order. */
+        append_event(48 * 1024);
+        while (f.watchers[WATCHES - 1].newest < revision)
+            run_iteration();
+        expect_lt(count_at(revision), WATCHES / 10);
+        (void)until_all_are_at(revision);
+    }
+}
+
+Test(subscription_scheduler, G8_a_fan_out_does_not_wait_for_a_long_turn_after_each_slice)
+{
+    append_event(10);
+    for (int i = 0; i < 4; i++) {
+        expect(turns_begin(&f.turns, 3));
+        f.now_ns += 30 * LIMIT_ITERATION_NS;
+        turns_end(&f.turns);
+        run_iteration();
+    }
+    expect_eq(count_at(FIRST + 1), WATCHES);
+}
+
 Test(subscription_scheduler, a_slice_is_bounded_in_bytes_too)
 {
     append_event(48 * 1024);
@@ -446,7 +482,7 @@ static uint32_t count_queued(void)
     uint32_t n = 0;
     const struct subscription *subscription;
     TAILQ_FOREACH (subscription, &f.edge.scheduler.all, in_all)
-        n += subscription->queue != NULL;
+        n += subscription->in_due_watches.is_queued;
     return n;
 }
 

@@ -1,0 +1,101 @@
+"""Tests that the memory which a client occupies at a node is charged to its principal, wherever that memory is."""
+
+import pathlib
+import struct
+import unittest
+
+import pytest
+
+from tests.fault import hostile as h
+from tests.fault.hostile import Cluster, Raw, eventually, frame, grpc, messages, principal
+from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, refused
+from tests.support.point import Point
+
+pytestmark = pytest.mark.no_sanitizer  # The node measures its memory, which a sanitizer multiplies.
+
+MIB = 1 << 20
+SHARE_BYTES = 48 * MIB  # Half of a quarter of the node's memory.
+REJECTIONS = 'lapse_share_rejections_total{resource="memory"}'
+LARGE_WINDOW = 1 << 30
+
+
+def json_headers(method, path):
+    fields = {":method": method, ":scheme": "https", ":path": path, ":authority": "lapse"}
+    return b"".join(h.literal(*field) for field in (fields | {"content-type": "application/json"}).items())
+
+
+def request_documents(n):
+    """Returns `n` requests for a response of some hundred kilobytes, which needs no role."""
+    headers = json_headers("GET", "/openapi.json")
+    return b"".join(frame(h.HEADERS, h.END_HEADERS | h.END_STREAM, 2 * k + 1, headers) for k in range(n))
+
+
+class MemoryShares(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(1, settings={"limits-memory-bytes": 8 * SHARE_BYTES, **LONG_LEASES}))
+        self.node = self.cluster.nodes[0]
+        self.grant = self.cluster.request_active()
+
+    def connect(self, user, window, **options):
+        raw = Raw(self.cluster, user, self.node, entries=[(h.INITIAL_WINDOW_SIZE, window)], **options)
+        self.addCleanup(raw.close)
+        raw.send(frame(h.WINDOW_UPDATE, payload=struct.pack(">I", LARGE_WINDOW)))
+        return raw
+
+    def count_unsent_bytes(self):
+        """Returns the size of the send queues of the node's sockets, including those that it has closed."""
+        rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]]
+        return sum(int(row[4].split(":")[0], 16) for row in rows if row[1].endswith(f":{self.node.client_port:04X}"))
+
+    def assert_only_rejected(self, user):
+        def list_warnings():
+            return [line for line in self.node.log().splitlines() if "share exhausted" in line]
+
+        eventually("the principal exceeds its share", lambda: self.node.metric(REJECTIONS) and list_warnings())
+        self.assertIn(self.grant.id, [grant.id for grant in self.cluster.grants("dev1", "List").grants])
+        self.cluster.request_active(resource="db/prod/other")
+        self.assertEqual([line for line in list_warnings() if user not in line], [])
+
+    def test_G8_unread_responses_cause_errors_until_their_connections_close(self):
+        before_kib = h.memory_kib(self.node)
+        raws = [self.connect("dev2", window=0) for _ in range(20)]
+        for raw in raws:
+            raw.send(request_documents(50))
+        self.assert_only_rejected("dev2")
+        with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, "share of this node's memory", "Retry when"):
+            self.cluster.grants("dev2", "List")
+        self.assertLess((h.memory_kib(self.node) - before_kib) * 1024, 2 * SHARE_BYTES)
+        self.assertFalse(any(raw.is_closed() for raw in raws))
+        for raw in raws:
+            raw.close()
+        call = self.cluster.stub("dev2", "Grants").List.future
+        eventually(
+            "the principal is served again",
+            lambda: call(messages("grants").ListRequest(), timeout=WAIT_TIMEOUT_S).code() == grpc.StatusCode.OK,
+        )
+
+    def test_G8_incomplete_requests_lose_their_connections(self):
+        raws, streams = [self.connect("dev2", window=0) for _ in range(100)], range(1, 15, 2)
+        idle = self.connect("dev2", window=0)
+        headers = json_headers("POST", "/lapse.v1.Grants/List")
+        for raw in raws:  # All calls are admitted before they occupy memory.
+            raw.send(b"".join(frame(h.HEADERS, h.END_HEADERS, stream, headers) for stream in streams))
+        for raw in raws:
+            raw.send(b"".join(frame(h.DATA, 0, stream, b" " * 16000) * 8 for stream in streams))
+        self.assert_only_rejected("dev2")
+        self.assertIn("closed a connection", self.node.log())
+        self.assertFalse(idle.is_closed())
+
+    def test_G8_socket_buffers_are_charged_and_a_point_of_the_same_principal_keeps_its_stream(self):
+        with Point(self.cluster, "same-principal", node=self.node, lease_ms=60000) as point:
+            eventually("the point has a lease", point.promised)
+            for _ in range(100):
+                self.connect("proxy1", LARGE_WINDOW, small_buffers=True).send(request_documents(4))
+            self.assert_only_rejected("proxy1")
+            self.assertLess(self.count_unsent_bytes(), SHARE_BYTES * 5 // 4)
+            query = dict(subject=principal("dev1"), resource="db/prod/orders", action="read")
+            self.assertTrue(self.cluster.grants("proxy1", "Check", **query).allowed)
+            with Point(self.cluster, "started-later", node=self.node, lease_ms=60000) as later:
+                eventually("a further point gets a lease", later.promised)
+            self.assertIsNone(point.error)
+            self.assertEqual(self.node.metric("lapse_point_registrations_total"), 2)

@@ -1,0 +1,133 @@
+/* Tests a call's turns and its memory on the core loop, with a real store. The test replaces the replica. */
+#include "base/wire.h"
+#include "node/core/core_internal.h"
+#include "node/limits.h"
+#include "proto/lapse/v1/grants.pb.h"
+#include "tests/sim/system/runtime/wrap.h"
+#include "tests/unit/store/store_fixture.h"
+#include "tests/unit/unit.h"
+
+#define DEADLINE_MS (T0 + 60000) /* Of a grant that is approved at T0. */
+
+static struct core core = {.time_offset_ms = CLOCK_NONE};
+static struct store *store;
+static int64_t now_us = 1;
+static unsigned n_responses;
+
+WRAP(int64_t, clock_boot_us, (void))
+{
+    return now_us;
+}
+
+WRAP(const struct store *, replica_store, (const struct replica *replica))
+{
+    return store;
+}
+
+WRAP(bool, core_has_quorum, (const struct core *asked))
+{
+    return true;
+}
+
+WRAP(void, replica_read, (struct replica * replica, struct replica_read *read, int64_t timeout_ms))
+{
+}
+
+WRAP(bool, core_uses_count, (struct core_call * call, const struct grant *grant))
+{
+    return true;
+}
+
+WRAP(void, core_refusals_check, (struct core_call * call, enum grant_verdict verdict, const struct grant *nearest))
+{
+}
+
+static void set_up(void)
+{
+    store = fixture_store(NULL);
+    turns_init(&core.turns);
+    (void)fixture_must(store, fixture_request(1), T0);
+    (void)fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+}
+
+static void tear_down(void)
+{
+    store_free(store);
+}
+
+TestSuite(core_call, .init = set_up, .fini = tear_down);
+
+static void count_response(struct core_call *call)
+{
+    n_responses++;
+}
+
+static struct core_call *create_call(enum core_op op)
+{
+    struct core_call *call = core_call_new(op, "user:ep", 5000);
+    call->core = &core;
+    call->names = store_local_domains(store)->revision;
+    call->turn_owner = turns_owner(call->principal);
+    call->on_response = count_response;
+    return call;
+}
+
+/* Runs a check whose quorum responds at `read_ms`, and which then waits for its turn. Returns the decision. */
+static bool check_after_waiting(int64_t read_ms, int64_t wait_ms)
+{
+    struct core_call *call = create_call(CORE_CHECK);
+    call->state.check = (struct grant_query){slice_str("user:dev1"), slice_str("db/prod/orders"), slice_str("read")};
+    n_responses = 0;
+    core_call_run(&call->mail);
+    turns_serve(&core.turns);
+    turns_exhaust(&core.turns);
+    call->read.done(&call->read, lapse_ok(), read_ms);
+    expect_eq(n_responses, 0, "the check waits for a turn");
+    now_us += wait_ms * 1000;
+    turns_serve(&core.turns);
+    expect_eq(n_responses, 1);
+    expect_eq(call->error.code, LAPSE_OK, "%s", call->error.message);
+
+    bool is_allowed = false;
+    struct wire_reader reader = wire_reader(buf_slice(&call->response));
+    for (struct wire_field field; wire_next(&reader, &field);)
+        is_allowed |= field.number == lapse_v1_CheckResponse_allowed_tag && field.value != 0;
+    core_call_free(call);
+    return is_allowed;
+}
+
+Test(core_call, G3_a_check_that_has_waited_for_its_turn_uses_the_current_time)
+{
+    expect(check_after_waiting(DEADLINE_MS - 1000, 900));
+    expect_not(check_after_waiting(DEADLINE_MS - 1000, 1000));
+    expect_not(check_after_waiting(DEADLINE_MS - 1000, 985), "this node's clock may be slow");
+}
+
+/* Completes a call with a response of `bytes` bytes, and returns its status. */
+static enum lapse_code respond_with(struct memory_account *account, enum core_op op, size_t bytes)
+{
+    static const uint8_t zeros[1 << 20];
+    const int64_t balance = account->bytes;
+    struct core_call *call = create_call(op);
+    call->memory.account = account;
+    expect(lapse_is_ok(buf_append(&call->write.command, zeros, op == CORE_WRITE)));
+    expect(lapse_is_ok(buf_append(&call->response, zeros, bytes)));
+    core_call_return(call);
+    const enum lapse_code code = call->error.code;
+    expect_eq(call->response.len, code == LAPSE_OK ? bytes : 0);
+    expect_gt(account->bytes, balance + (int64_t)call->response.len);
+    core_call_free(call);
+    expect_eq(account->bytes, balance);
+    return code;
+}
+
+Test(core_call, G8_only_large_reads_of_a_principal_beyond_its_share_are_rejected)
+{
+    struct memory_pool pool = {.size = 2 << 20};
+    struct memory_account greedy = {&pool, "greedy"}, bystander = {&pool, "bystander"};
+    memory_charge_set(&(struct memory_charge){&greedy}, 1 << 20);
+    expect_eq(respond_with(&greedy, CORE_GET, LIMIT_SMALL_RESPONSE_BYTES + 1), LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(respond_with(&greedy, CORE_GET, LIMIT_SMALL_RESPONSE_BYTES), LAPSE_OK);
+    expect_eq(respond_with(&greedy, CORE_WRITE, 1 << 20), LAPSE_OK);
+    expect_eq(respond_with(&bystander, CORE_LIST, 1 << 20), LAPSE_OK);
+}
