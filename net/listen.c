@@ -137,3 +137,12 @@ void listen_remove(const char *address)
     if (path != NULL)
         (void)unlink(path);
 }
+
+void listen_limit_buffers(int fd, unsigned timeout_ms)
+{
+    /* Unlike a small send buffer, a limit on unsent output does not slow down a distant client. */
+    const int receive_bytes = 32 * 1024, unsent_bytes = 16 * 1024;
+    (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &receive_bytes, sizeof receive_bytes);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_bytes, sizeof unsent_bytes);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms);
+}

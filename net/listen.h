@@ -26,4 +26,9 @@ lapse_result listen_clear(const char *address, struct lapse_error *error) LAPSE_
 /* Removes a Unix socket's file. */
 void listen_remove(const char *address);
 
+/* Limits the socket buffers of the connections that the listening socket `fd` accepts, which could otherwise grow to
+ * megabytes each. Output that the client does not read for `timeout_ms` is discarded, even after the server has closed
+ * the socket. Use it for ports that receive only small requests. */
+void listen_limit_buffers(int fd, unsigned timeout_ms);
+
 #endif

@@ -138,6 +138,7 @@ lapse_result http_start(const char *host, uint16_t port, uint32_t connections_ma
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
                                           .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
     created->port = listen_port(fd);
+    listen_limit_buffers(fd, LIMIT_HTTP_TIMEOUT_S * 1000);
     result = http1_start(&created->http, fd, &options, error);
     if (lapse_is_ok(result))
         *server = created;

@@ -420,6 +420,7 @@ static lapse_result start_listening(struct login_port *port, struct lapse_error 
     if (!lapse_is_ok(result))
         return result;
     port->number = listen_port(fd);
+    listen_limit_buffers(fd, LIMIT_HTTP_TIMEOUT_S * 1000);
     return https_start(&port->https, fd, &options, error);
 }
 
