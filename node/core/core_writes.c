@@ -68,13 +68,12 @@ static bool check_disk_share(struct core_call *call)
 }
 
 /* A short command can emit large events, and is charged only when it is applied, so an estimate is reserved. */
-static void reserve_and_propose(struct core_call *call, const struct command *command)
+static void reserve_estimate(struct core_call *call, const struct command *command)
 {
     struct write_ticket *ticket = &call->write.ticket;
     ticket->estimate_bytes =
         max_u64(call->write.command.len, store_estimate_event_bytes(core_call_store(call), command));
     write_account_reserve(ticket->account, ticket->kind, ticket->estimate_bytes);
-    core_call_propose(call);
 }
 
 void core_writes_submit(struct core_call *call)
@@ -102,7 +101,8 @@ void core_writes_submit(struct core_call *call)
     if (!check_disk_share(call)) {
         fail_call(call);
     } else if (queue == NULL && ready_us(call) <= ticket->queued_us) {
-        reserve_and_propose(call, &command);
+        reserve_estimate(call, &command);
+        core_call_propose(call);
     } else if (ticket->kind == WRITE_DELEGATED) {
         set_rate_error(call);
         fail_call(call);
@@ -144,7 +144,8 @@ static void resume_call(struct core_call *call)
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     if (!call->open_ended)
         call->timeout_ms -= call->write.waited_ms;
-    reserve_and_propose(call, &command);
+    reserve_estimate(call, &command);
+    core_call_take_turn(call, &call->core->turns, core_call_propose);
 }
 
 static void free_queue_if_empty(struct core_writes *writes, struct write_queue *queue)
