@@ -221,15 +221,18 @@ Test(point_reports, a_pong_reports_the_reconnect_window_of_the_node)
 Test(point_reports, G8_bounded_reports_are_requests_of_their_principal)
 {
     register_and_admit();
-    for (unsigned i = 0; i < 1000; i++)
-        send_numbered_use(i);
-    unsigned written = f.n_written;
+    struct lapse_error error;
+    for (unsigned i = 0; i < 999; i++)
+        expect(lapse_is_ok(admission_request(f.edge.admission, first_subscription()->entry, f.now_ms, &error)));
+    send_use("first", grant_text(), 1);
+    send_session_alone(true, 2);
     send_use("one-more", grant_text(), 1);
     expect_str_eq(last_seen(KIND(write_result))->text, "one-more");
-    expect_eq(last_seen(KIND(write_result))->number, LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK, "a use is charged to its subject instead");
+    unsigned written = f.n_written;
     send_session(true, 1);
     (void)report_batch_submit(&f.edge);
-    expect_eq(f.n_batches, 0);
+    expect_eq(f.n_batches, 1);
     expect_eq(f.n_written, written, "nothing of it reaches the log");
     expect_not(f.ended);
     for (unsigned i = 0; i < LIMIT_POINT_URGENT_REPORTS; i++)
