@@ -90,7 +90,7 @@ struct stream *grpc_connection_stream(const struct grpc_connection *connection);
 uint32_t grpc_connection_calls(const struct grpc_connection *connection);
 /* Returns the size in bytes of the connection's calls, their buffers and the state of HTTP/2, without the stream. */
 size_t grpc_connection_memory(const struct grpc_connection *connection);
-/* Sets whether the connection's output is sent without waiting for a turn (base/turns.h). */
+/* Sets whether the connection's frames and output are processed without waiting for a turn (base/turns.h). */
 void grpc_connection_set_urgent(struct grpc_connection *connection, bool is_urgent);
 /* Shuts down gracefully: sends GOAWAY, refuses new calls, and closes the connection when the open calls have finished
  * or after `grace_ms`. A later call can shorten the grace period. */

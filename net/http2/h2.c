@@ -253,7 +253,7 @@ static void collect_output(struct h2 *h2)
 
 static bool takes_turns(const struct h2 *h2)
 {
-    return h2->server && h2->stream->turns != NULL;
+    return h2->server && !h2->is_urgent && h2->stream->turns != NULL;
 }
 
 static void report_progress(struct h2 *h2)
@@ -297,7 +297,7 @@ void h2_run_deferred(struct h2 *h2)
 static void on_deferred(uv_idle_t *idle)
 {
     struct h2 *h2 = CONTAINER_OF(idle, struct h2, deferred);
-    if (h2->is_urgent || !takes_turns(h2)) {
+    if (!takes_turns(h2)) {
         h2_run_deferred(h2);
         return;
     }

@@ -89,7 +89,7 @@ struct h2 {
     int64_t running_ms; /* Boot time at which the event loop last served this connection. */
     struct buf input;   /* Frames that wait for `input_turn`. The stream is paused meanwhile. */
     struct turn input_turn, output_turn;
-    bool is_urgent; /* The deferred step never waits for a turn. */
+    bool is_urgent; /* Frames and the deferred step never wait for a turn. */
     uv_idle_t deferred;
     uv_timer_t timer;
     struct lapse_error close_reason; /* The first reason for closing. */

@@ -252,6 +252,11 @@ void admission_end(struct admission *admission, struct admission_entry *entry)
     unlock_admission(admission);
 }
 
+bool admission_is_trusted(const struct admission_entry *entry)
+{
+    return entry->trusted_slots > 0;
+}
+
 struct memory_account *admission_account(struct admission_entry *entry)
 {
     return &entry->memory;
@@ -259,7 +264,7 @@ struct memory_account *admission_account(struct admission_entry *entry)
 
 lapse_result admission_check_memory(const struct admission_entry *entry, struct lapse_error *error)
 {
-    return entry->trusted_slots > 0 ? lapse_ok() : memory_account_check(&entry->memory, error);
+    return admission_is_trusted(entry) ? lapse_ok() : memory_account_check(&entry->memory, error);
 }
 
 static void free_unused_entries(struct admission *admission, int64_t now_ms)

@@ -49,6 +49,8 @@ lapse_result admission_begin(struct admission *admission, struct admission_entry
                              struct lapse_error *error) LAPSE_MUST_USE;
 void admission_end(struct admission *admission, struct admission_entry *entry);
 
+/* Returns whether the principal has a connection as an operator or an enforcer, which are trusted with capacity. */
+bool admission_is_trusted(const struct admission_entry *entry);
 struct memory_account *admission_account(struct admission_entry *entry);
 /* Like memory_account_check, for a new call. It admits all calls of operators and enforcers, because their revocations
  * and streams must not depend on the other programs that use the same certificate. */

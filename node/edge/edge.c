@@ -142,6 +142,7 @@ static bool on_open(struct grpc_connection *grpc, const struct stream_peer *peer
     connection->entry = admission_enter(connection->edge->admission, peer->principal);
     connection->memory.account = admission_account(connection->entry);
     metric_add(METRIC_CONNECTIONS, 1);
+    edge_memory_update(grpc);
     edge_slot_open(connection);
     return true;
 }

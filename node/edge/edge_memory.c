@@ -41,11 +41,20 @@ static void enforce_share(struct edge_connection *connection)
     tls_stream_reset(grpc_connection_stream(connection->grpc), &cause);
 }
 
+/* Returns whether the connection's frames and output skip their turns. That includes the small connections of trusted
+ * principals, because a reconnecting point would otherwise wait behind its whole fleet at every step. */
+static bool is_urgent(const struct edge_connection *connection)
+{
+    return connection->point_streams > 0 || (connection->entry != NULL && admission_is_trusted(connection->entry) &&
+                                             connection->memory.bytes <= LIMIT_CONNECTION_MEMORY_MIN);
+}
+
 void edge_memory_update(struct grpc_connection *grpc)
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
     const size_t previous_bytes = connection->memory.bytes;
     measure_connection(connection, false);
+    grpc_connection_set_urgent(grpc, is_urgent(connection));
     if (connection->memory.bytes > previous_bytes && must_evict(connection))
         enforce_share(connection);
 }

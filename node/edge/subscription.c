@@ -67,6 +67,8 @@ lapse_result subscription_init(struct subscription *subscription, struct grpc_ca
     subscription->core_request = edge_new_call(opening_op, grpc, CALL_TIMEOUT_MS_DEFAULT);
     subscription->core_request->owner = subscription;
     subscription->core_request->on_response = on_core_response;
+    if (handler->is_point && admission_is_trusted(connection->entry))
+        subscription->core_request->turn_owner = TURN_EXEMPT; /* The lease of a reconnecting point is running out. */
     subscription_scheduler_join(&subscription->edge->scheduler, subscription);
     lapse_result result = admission_begin(subscription->edge->admission, connection->entry, error);
     if (lapse_is_ok(result))
@@ -260,7 +262,6 @@ static void exempt_point(struct subscription *subscription)
     memory_charge_set(&call->memory, 0);
     call->memory.account = NULL;
     edge_connection_of(subscription->grpc)->point_streams++;
-    grpc_connection_set_urgent(grpc_call_connection(subscription->grpc), true);
 }
 
 /* Stops counting the subscription as a call in flight once its stream is closed and the core has responded. */
@@ -463,8 +464,8 @@ void subscription_end_all(struct edge *edge)
 void subscription_closed(struct subscription *subscription)
 {
     become_ended(subscription);
-    if (subscription->is_exempt && --edge_connection_of(subscription->grpc)->point_streams == 0)
-        grpc_connection_set_urgent(grpc_call_connection(subscription->grpc), false);
+    if (subscription->is_exempt)
+        edge_connection_of(subscription->grpc)->point_streams--;
     subscription_scheduler_leave(&subscription->edge->scheduler, subscription);
     subscription->grpc = NULL;
     end_call_if_done(subscription);
