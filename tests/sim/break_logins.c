@@ -23,7 +23,11 @@ bool __real_store_epoch_start(const struct store *store, struct epoch_start *sta
 bool __wrap_store_epoch_start(const struct store *store, struct epoch_start *start);
 bool __wrap_store_epoch_start(const struct store *store, struct epoch_start *start)
 {
-    return planted != BREAK_EPOCH && __real_store_epoch_start(store, start);
+    const bool is_restored = __real_store_epoch_start(store, start);
+    if (is_restored && planted == BREAK_EPOCH) {
+        start->time_ms = 0; /* Every login then appears to have started after the restore. */
+    }
+    return is_restored;
 }
 
 /* --break account: the user gets the name that the issuer claims, not the name of the account. */

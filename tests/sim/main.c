@@ -22,13 +22,14 @@ struct settings {
     const char *guarantee;         /* Run only the profiles for this guarantee; NULL: all. */
     int64_t virtual_us;
     enum sim_break broken;
-    bool trace, twice, verbose, expect_caught;
+    bool trace, twice, verbose;
+    const char *expected; /* A part of the message of the expected violation; NULL if none is expected. */
     uint32_t jobs;
     const char *program;
 };
 
 struct totals {
-    uint64_t runs, failures, unequal, first_caught;
+    uint64_t runs, failures, unequal, caught;
     uint64_t events, commands, acknowledged, reads, elections, early_elections, wrong_hints, snapshots, backups,
         barriers;
     struct governance_counts governance;
@@ -53,7 +54,7 @@ static const char usage[] =
     "  --break NAME         plant a defect: durable, vote, order, expiry, read, read-vote, chain, refusal,\n"
     "                       level, unset-clock, logout, groups, epoch, account, outsiders, claims, unread,\n"
     "                       budget, task-end or held\n"
-    "  --expect-caught      succeed when a violation is found, and fail when none is\n";
+    "  --expect-caught TEXT succeed only if a seed has a violation whose message contains TEXT\n";
 
 /* --- Reporting a crash during a run ------------------------------------------------------------------------------- */
 
@@ -174,10 +175,8 @@ static void run_seed(const struct settings *settings, uint64_t seed, struct tota
     }
     if (result.failed) {
         totals->failures++;
-        if (totals->first_caught == 0) {
-            totals->first_caught = seed;
-        }
-        if (!settings->expect_caught || settings->verbose) {
+        totals->caught += settings->expected != NULL && strstr(result.failure, settings->expected) != NULL;
+        if (totals->caught == 0 || settings->verbose) {
             print_failure(settings, seed, &result);
         }
     }
@@ -189,7 +188,7 @@ static struct totals run_share(const struct settings *settings, uint32_t job)
     struct totals totals = {0};
     for (uint64_t i = job; i < settings->count; i += settings->jobs) {
         run_seed(settings, settings->first + i, &totals);
-        if (settings->expect_caught && totals.failures > 0) {
+        if (totals.caught > 0) {
             break;
         }
     }
@@ -223,9 +222,7 @@ static void merge_totals(struct totals *into, const struct totals *from)
     into->barriers += from->barriers;
     into->virtual_us += from->virtual_us;
     add_governance(&into->governance, &from->governance);
-    if (from->first_caught != 0 && (into->first_caught == 0 || from->first_caught < into->first_caught)) {
-        into->first_caught = from->first_caught;
-    }
+    into->caught += from->caught;
 }
 
 static struct totals run_jobs(const struct settings *settings)
@@ -281,7 +278,7 @@ static bool parse_options(int argc, char **argv, struct settings *settings)
                                             {"verbose", no_argument, NULL, 'v'},
                                             {"twice", no_argument, NULL, '2'},
                                             {"break", required_argument, NULL, 'b'},
-                                            {"expect-caught", no_argument, NULL, 'e'},
+                                            {"expect-caught", required_argument, NULL, 'e'},
                                             {NULL, 0, NULL, 0}};
     int option;
     bool good = true;
@@ -326,7 +323,8 @@ static bool parse_options(int argc, char **argv, struct settings *settings)
             good = good && settings->broken != BREAK_COUNT;
             break;
         case 'e':
-            settings->expect_caught = true;
+            settings->expected = optarg;
+            good = good && optarg[0] != '\0';
             break;
         default:
             good = false;
@@ -377,9 +375,9 @@ int main(int argc, char **argv)
     double begun = seconds_now();
     struct totals totals = settings.jobs > 1 ? run_jobs(&settings) : run_share(&settings, 0);
     print_totals(&totals, seconds_now() - begun);
-    if (settings.expect_caught) {
-        printf("--break %s: %s\n", sim_break_name(settings.broken), totals.failures > 0 ? "caught" : "NOT caught");
-        return totals.failures > 0 ? 0 : 1;
+    if (settings.expected != NULL) {
+        printf("--break %s: %s\n", sim_break_name(settings.broken), totals.caught > 0 ? "caught" : "NOT caught");
+        return totals.caught > 0 ? 0 : 1;
     }
     return totals.failures + totals.unequal > 0 ? 1 : 0;
 }

@@ -48,6 +48,10 @@ sim_exe = executable('lapse-sim',
 quick += sim_exe
 checked += sim_exe
 
+# These limits detect a simulation that hangs. They allow for sanitizers and a busy machine.
+sim_timeout_s = 1800
+long_sim_timeout_s = 14400
+
 test('sim of the replicas', sim_exe, args: ['--seeds', '20'], suite: 'quick', timeout: 1200)
 
 # These tests run more than 700 fixed seeds, and scripts/test --all adds new ones. A failure prints its seed and the command that replays it.
@@ -59,39 +63,41 @@ sim_tests = {
   'sim G9 governance': ['G9', '144'],
 }
 foreach name, what : sim_tests
-  test(name, sim_exe, args: ['--guarantee', what[0], '--seeds', what[1]], suite: 'sim', timeout: 0)
+  test(name, sim_exe, args: ['--guarantee', what[0], '--seeds', what[1]], suite: 'sim', timeout: sim_timeout_s)
 endforeach
-test('sim elections between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: 0)
-test('sim reads of a minority', sim_exe, args: ['--profile', 'splits', '--seeds', '2'], suite: 'sim', timeout: 0)
-test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite: 'sim', timeout: 0)
-test('sim the preferred node leads', sim_exe, args: ['--profile', 'preferred', '--seeds', '2'], suite: 'sim', timeout: 0)
-test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite: 'sim', timeout: 0)
+test('sim elections between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: sim_timeout_s)
+test('sim reads of a minority', sim_exe, args: ['--profile', 'splits', '--seeds', '2'], suite: 'sim', timeout: sim_timeout_s)
+test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite: 'sim', timeout: sim_timeout_s)
+test('sim the preferred node leads', sim_exe, args: ['--profile', 'preferred', '--seeds', '2'], suite: 'sim', timeout: sim_timeout_s)
+test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite: 'sim', timeout: sim_timeout_s)
 
-# Tests of the oracle, which must detect each planted defect.
+# Tests of the oracle, which must detect each planted defect: name -> [profile, a part of the violation's message].
 sim_breaks = {
-  'durable': 'crashy',
-  'vote': 'elections',
-  'order': 'crashy',
-  'expiry': 'clocks',
-  'read': 'partitions',
-  'read-vote': 'splits',
-  'chain': 'calm',
-  'refusal': 'partitions',
-  'level': 'upgrades',
-  'unset-clock': 'reboots',
-  'logout': 'logins',
-  'groups': 'logins',
-  'epoch': 'logins',
-  'account': 'logins',
-  'outsiders': 'outsider',
-  'claims': 'stolen',
-  'unread': 'usurper',
-  'budget': 'tasks',
-  'task-end': 'tasks',
-  'held': 'tasks',
+  'durable': ['crashy', 'but recovered only entry'],
+  'vote': ['elections', 'had reached entry 0 of term'],
+  'order': ['crashy', 'that no node has applied'],
+  'expiry': ['clocks', 'past what clocks allow'],
+  'read': ['partitions', 'a read begun after'],
+  'read-vote': ['splits', 'a read begun after'],
+  'chain': ['calm', 'different audit chain head'],
+  'refusal': ['partitions', 'is refused at revision'],
+  'level': ['upgrades', 'this release does not support'],
+  'unset-clock': ['reboots', 'ahead of every wall clock'],
+  'logout': ['logins', 'gives a role by the group of a login'],
+  'groups': ['logins', 'gives a role by the group of a login'],
+  'epoch': ['logins', 'a login from before the restore is still active'],
+  'account': ['logins', 'belongs to another user'],
+  'outsiders': ['outsider', 'a command that no client submitted'],
+  'claims': ['stolen', 'ahead of every wall clock'],
+  'unread': ['usurper', 'cannot decode a log entry'],
+  'budget': ['tasks', 'more uses than the budget'],
+  'task-end': ['tasks', 'one of its grants stays live'],
+  'held': ['tasks', 'does not require manual approval'],
 }
-foreach broken, profile : sim_breaks
-  test('sim oracle catches broken ' + broken, sim_exe, suite: 'sim', timeout: 0,
-    args: ['--break', broken, '--profile', profile, '--seeds', '400', '--expect-caught'])
+foreach broken, row : sim_breaks
+  test('sim oracle catches broken ' + broken, sim_exe, suite: 'sim', timeout: sim_timeout_s,
+    args: ['--break', broken, '--profile', row[0], '--seeds', '400', '--expect-caught', row[1]])
 endforeach
+test('sim of the replicas rejects another violation than the expected one', sim_exe, suite: 'sim', timeout: sim_timeout_s, should_fail: true,
+  args: ['--break', 'order', '--seeds', '2', '--expect-caught', sim_breaks['chain'][1]])
 subdir('system')

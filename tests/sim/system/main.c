@@ -39,7 +39,8 @@ static struct {
     feature_set with, without;
     uint32_t lease_ms;
     enum planted_break planted;
-    bool traces, is_verbose, runs_twice, expects_caught;
+    bool traces, is_verbose, runs_twice;
+    const char *expected;              /* A part of the message of the expected violation; NULL if none is expected. */
     const struct burst_series *series; /* NULL for the random workload. */
     bool runs_all_series;
     const char *program;
@@ -82,7 +83,7 @@ static void print_usage(void)
          "  --burst SERIES           replace the workload with this series of bursts, or with \"all\" in turn;\n"
          "                           implies distant-nodes\n"
          "  --break NAME             plant a defect\n"
-         "  --expect-caught          require that a seed shows a violation, and stop there\n\n"
+         "  --expect-caught TEXT     require a violation whose message contains TEXT, and stop there\n\n"
          "Example: lapse-system-sim --seeds 20 --with stuck-sessions,node-partition\n\nFeatures:");
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         printf("  %-22s%s", feature_name(feature), feature % 5 == 4 || feature + 1 == FEATURE_COUNT ? "\n" : "");
@@ -145,14 +146,20 @@ static const struct burst_series *parse_series(const char *name)
 
 static void parse_options(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"seeds", required_argument, NULL, 'n'},   {"first", required_argument, NULL, 'f'},
-        {"seed", required_argument, NULL, 's'},    {"with", required_argument, NULL, 'w'},
-        {"without", required_argument, NULL, 'o'}, {"lease-ms", required_argument, NULL, 'l'},
-        {"break", required_argument, NULL, 'b'},   {"burst", required_argument, NULL, 'u'},
-        {"trace", no_argument, NULL, 't'},         {"twice", no_argument, NULL, '2'},
-        {"expect-caught", no_argument, NULL, 'c'}, {"verbose", no_argument, NULL, 'v'},
-        {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
+                                            {"first", required_argument, NULL, 'f'},
+                                            {"seed", required_argument, NULL, 's'},
+                                            {"with", required_argument, NULL, 'w'},
+                                            {"without", required_argument, NULL, 'o'},
+                                            {"lease-ms", required_argument, NULL, 'l'},
+                                            {"break", required_argument, NULL, 'b'},
+                                            {"burst", required_argument, NULL, 'u'},
+                                            {"trace", no_argument, NULL, 't'},
+                                            {"twice", no_argument, NULL, '2'},
+                                            {"expect-caught", required_argument, NULL, 'c'},
+                                            {"verbose", no_argument, NULL, 'v'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {NULL, 0, NULL, 0}};
     settings.program = argv[0];
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (option) {
@@ -196,7 +203,9 @@ static void parse_options(int argc, char **argv)
             settings.runs_twice = true;
             break;
         case 'c':
-            settings.expects_caught = true;
+            if (optarg[0] == '\0')
+                reject_argument("expected a part of a violation's message, but got", optarg);
+            settings.expected = optarg;
             break;
         case 'h':
             print_usage();
@@ -349,7 +358,7 @@ static bool has_aged(void)
     return true;
 }
 
-/* Runs a seed and adds it to the totals. Returns whether it ended with a violation other than a crash. */
+/* Runs a seed and adds it to the totals. Returns whether it ended with the expected violation. */
 static bool test_seed(uint64_t seed)
 {
     struct result result, again;
@@ -361,8 +370,10 @@ static bool test_seed(uint64_t seed)
         printf("seed %" PRIu64 ": hash %016" PRIx64 "\n", seed, result.fingerprint);
     if (result.findings.failure[0] == '\0')
         return false;
-    print_replay(settings.expects_caught && has_finished ? "caught by" : "FAILED", seed, result.findings.failure);
-    return has_finished;
+    const bool is_caught =
+        has_finished && settings.expected != NULL && strstr(result.findings.failure, settings.expected) != NULL;
+    print_replay(is_caught ? "caught by" : "FAILED", seed, result.findings.failure);
+    return is_caught;
 }
 
 /* Replaces main() with the simulator's entry point, because the program links all of lapsed, including its main
@@ -374,12 +385,12 @@ WRAP(int, main, (int argc, char **argv))
         return EXIT_FAILURE;
     do {
         for (uint64_t seed = settings.first; seed < settings.first + settings.count; seed++)
-            if (test_seed(seed) && settings.expects_caught)
+            if (test_seed(seed))
                 return EXIT_SUCCESS;
     } while (settings.runs_all_series && (++settings.series)->name != NULL);
     print_totals();
-    if (settings.expects_caught) {
-        puts("FAILED: no seed caught the defect");
+    if (settings.expected != NULL) {
+        printf("FAILED: no seed has a violation with \"%s\"\n", settings.expected);
         return EXIT_FAILURE;
     }
     return totals.failures == 0 && has_aged() && has_batched_reports() ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -93,16 +93,16 @@ system_tests = {
   'sim of the system is deterministic': ['--first', '6001', '--seeds', '15', '--twice'],
 }
 foreach name, arguments : system_tests
-  test(name, system_sim, args: arguments, suite: 'sim', timeout: 0)
+  test(name, system_sim, args: arguments, suite: 'sim', timeout: sim_timeout_s)
 endforeach
-test('sim of G11 with a shared link, many seeds', system_sim, args: ['--seeds', '20', '--with', 'shared-link'], suite: ['sim', 'long'], timeout: 0)
+test('sim of G11 with a shared link, many seeds', system_sim, args: ['--seeds', '20', '--with', 'shared-link'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
 
 # Bursts of every command and expiry: burst.h. Every run of the simulator fails if the table of bursts is incomplete.
 foreach series : ['offboardings', 'logout', 'roles']
-  test('sim of G11 with the bursts of ' + series, system_sim, args: ['--burst', series, '--seed', '1', '--with', 'distant-points'], suite: 'sim', timeout: 0)
+  test('sim of G11 with the bursts of ' + series, system_sim, args: ['--burst', series, '--seed', '1', '--with', 'distant-points'], suite: 'sim', timeout: sim_timeout_s)
 endforeach
-test('sim of G11 with all bursts', system_sim, args: ['--burst', 'all', '--seeds', '2', '--with', 'distant-points'], suite: ['sim', 'long'], timeout: 0)
-test('sim of G11 with all bursts and a lost node', system_sim, args: ['--burst', 'all', '--seed', '3', '--with', 'lost-node'], suite: ['sim', 'long'], timeout: 0)
+test('sim of G11 with all bursts', system_sim, args: ['--burst', 'all', '--seeds', '2', '--with', 'distant-points'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
+test('sim of G11 with all bursts and a lost node', system_sim, args: ['--burst', 'all', '--seed', '3', '--with', 'lost-node'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
 
 # The rows of the table of leases in envelope.c. The second element of a row is its load, which is expensive to simulate.
 lease_rows = [
@@ -122,97 +122,103 @@ lease_rows = [
 foreach row : lease_rows
   name = 'sim of G11 with the lease for ' + row[0]
   arguments = ['--with', row[0], '--without', 'many-derived-grants,bursts']
-  test(name, system_sim, args: [arguments, '--seeds', '4'], suite: 'sim', timeout: 0)
-  test(name + ', many seeds', system_sim, args: [arguments, '--seeds', '80'], suite: ['sim', 'long'], timeout: 0)
+  test(name, system_sim, args: [arguments, '--seeds', '4'], suite: 'sim', timeout: sim_timeout_s)
+  test(name + ', many seeds', system_sim, args: [arguments, '--seeds', '80'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
   if row.length() > 1
-    test(name + ',' + row[1], system_sim, args: [arguments, '--with', row[1], '--seeds', '2'], suite: ['sim', 'long'], timeout: 0)
+    test(name + ',' + row[1], system_sim, args: [arguments, '--with', row[1], '--seeds', '2'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
   endif
 endforeach
-test('sim oracle catches a lease that is too short', system_sim, suite: 'sim', timeout: 0,
-  args: ['--with', 'interruption,slow-syncs,distant-points', '--lease-ms', '3000', '--seeds', '100', '--expect-caught'])
-test('sim oracle catches a denial while a minority is frozen', system_sim, suite: 'sim', timeout: 0,
-  args: ['--break', 'move', '--with', 'node-pause', '--without', 'false-hints', '--seeds', '1000', '--expect-caught', short_runs])
+test('sim oracle catches a lease that is too short', system_sim, suite: 'sim', timeout: sim_timeout_s,
+  args: ['--with', 'interruption,slow-syncs,distant-points', '--lease-ms', '3000', '--seeds', '100', '--expect-caught', 'G11 available'])
+test('sim oracle catches a denial while a minority is frozen', system_sim, suite: 'sim', timeout: sim_timeout_s,
+  args: ['--break', 'move', '--with', 'node-pause', '--without', 'false-hints', '--seeds', '1000', '--expect-caught', 'has lost its lease', short_runs])
 
-# Each planted defect, with the features under which the oracle catches it soon.
+# Each planted defect, with a part of its violation's message, and then the features under which the oracle catches it soon.
 small_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill,node-stop,node-power-loss,node-pause,quorum-loss,slow-disk']
 # A merged exposure or a check-only point fails many commands, which hides a false success.
 exposure_runs = [small_runs, '--without', 'low-limits,checker']
 window_runs = [small_runs, '--with', 'low-limits,point-kill', '--without', 'checker,stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace']
 stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
+open_access = 'is usable at'
+late_permit = 'G5 no permit after success'
+late_decision = 'G5 no decision after the lease'
+stale_session = 'session: STALE'
 system_breaks = {
-  'ring': short_runs,
-  'index': short_runs,
-  'recheck': ['--burst', 'offboardings'],
-  'freshness': [short_runs, '--with', 'slow-subscriber', '--without', 'faults'],
-  'lease-point': short_runs,
-  'lease-node': short_runs,
-  'lease-term': short_runs,
-  'lease-life': [short_runs, '--with', 'node-kill,point-partition', '--without', 'five-nodes,many-derived-grants'],
-  'admission': short_runs,
-  'far': ['--with', 'far-regions', '--without', 'restore,rollback,long-leases'],
-  'gate': short_runs,
-  'first-lease': ['--with', 'interruption,distant-points'],
-  'lag': ['--with', 'sustained-load,distant-points'],
-  'first-sync': ['--with', 'large-batch,distant-points'],
-  'activation': short_runs,
-  'second-registration': [short_runs, '--with', 'ageing'],
-  'selected': [overlapping_runs, '--without', 'faults,five-nodes,level-changes,checker'],
-  'early-move': synchronizing_runs,
-  'early-evidence': synchronizing_runs,
-  'snapshot-events': ['--with', 'large-batch,sustained-load,distant-points'],
-  'pacing': ['--with', 'large-batch,distant-points'],
-  'snapshot-slots': ['--with', 'shared-link'],
-  'second-gap': second_stream_runs,
-  'second-scope': second_stream_runs,
-  'second-confirm': [stuck_runs, '--without', 'level-changes'],
-  'second-bound': second_stream_runs,
-  'second-bandwidth': ['--with', 'large-batch,sustained-load,distant-points', '--without', 'many-derived-grants,bursts'],
-  'ack': short_runs,
-  'move': [short_runs, '--with', 'false-hints', '--without', 'faults'],
-  'cache-back': short_runs,
-  'lock': short_runs,
-  'key': [short_runs, '--with', 'logout'],
-  'key-session': [short_runs, '--with', 'logout'],
-  'ends': [short_runs, '--with', 'point-kill'],
-  'grace': [exposure_runs, '--with', 'point-partition', '--without', 'stuck-sessions,point-pause,point-kill,point-stop'],
-  'goodbye': [short_runs, '--with', 'point-stop'],
-  'max-stale': [exposure_runs, '--with', 'kept-sessions,point-partition,long-outages', '--without', 'point-pause'],
-  'put-back': ['--with', 'rollback'],
-  'restore': ['--with', 'restore', '--without', 'rollback'],
-  'report-once': [exposure_runs, '--with', 'stuck-sessions,reported-failures,node-partition,point-reset',
+  'ring': ['the subscriber received revision', short_runs],
+  'index': [open_access, short_runs],
+  'recheck': [stale_session, '--burst', 'offboardings'],
+  'freshness': ['the watch counts as fresh', short_runs, '--with', 'slow-subscriber', '--without', 'faults'],
+  'lease-point': [late_decision, short_runs],
+  'lease-node': [late_decision, short_runs],
+  'lease-term': [late_decision, short_runs],
+  'lease-life': [late_decision, short_runs, '--with', 'node-kill,point-partition', '--without', 'five-nodes,many-derived-grants'],
+  'admission': [late_decision, short_runs],
+  'far': ['until all enforcement points decide', '--with', 'far-regions', '--without', 'restore,rollback,long-leases'],
+  'gate': [late_decision, short_runs],
+  'first-lease': ['after its ping', '--with', 'interruption,distant-points'],
+  'lag': [stale_session, '--with', 'sustained-load,distant-points'],
+  'first-sync': ['deregistered during its first synchronization', '--with', 'large-batch,distant-points'],
+  'activation': [open_access, short_runs],
+  'second-registration': [late_decision, short_runs, '--with', 'ageing'],
+  'selected': [open_access, overlapping_runs, '--without', 'faults,five-nodes,level-changes,checker'],
+  'early-move': [open_access, synchronizing_runs],
+  'early-evidence': [open_access, synchronizing_runs],
+  'snapshot-events': ['restarted its first synchronization', '--with', 'large-batch,sustained-load,distant-points'],
+  'pacing': ['G11 available', '--with', 'large-batch,distant-points'],
+  'snapshot-slots': ['after a simultaneous start', '--with', 'shared-link'],
+  'second-gap': [open_access, second_stream_runs],
+  'second-scope': [late_permit, second_stream_runs],
+  'second-confirm': [open_access, stuck_runs, '--without', 'level-changes'],
+  'second-bound': [late_decision, second_stream_runs],
+  'second-bandwidth': [stale_session, '--with', 'large-batch,sustained-load,distant-points', '--without', 'many-derived-grants,bursts'],
+  'ack': [late_permit, short_runs],
+  'move': ['has lost its lease', short_runs, '--with', 'false-hints', '--without', 'faults'],
+  'cache-back': [late_permit, short_runs],
+  'lock': [late_permit, short_runs],
+  'key': [late_permit, short_runs, '--with', 'logout'],
+  'key-session': [open_access, short_runs, '--with', 'logout'],
+  'ends': [open_access, short_runs, '--with', 'point-kill'],
+  'grace': [open_access, exposure_runs, '--with', 'point-partition', '--without', 'stuck-sessions,point-pause,point-kill,point-stop'],
+  'goodbye': [open_access, short_runs, '--with', 'point-stop'],
+  'max-stale': ['ms without a lease', exposure_runs, '--with', 'kept-sessions,point-partition,long-outages', '--without', 'point-pause'],
+  'put-back': ['G10 ended access does not return', '--with', 'rollback'],
+  'restore': [late_permit, '--with', 'restore', '--without', 'rollback'],
+  'report-once': [open_access, exposure_runs, '--with', 'stuck-sessions,reported-failures,node-partition,point-reset',
                   '--without', 'point-stop,point-kill,point-replace,point-lock,point-pause'],
-  'report-stale': [stuck_runs, '--with', 'delayed-reports,reported-failures'],
-  'truncated': ['--with', 'bursts,stuck-sessions', '--without', 'faults,restore,rollback,long-leases,far-regions,transient-points',
+  'report-stale': [open_access, stuck_runs, '--with', 'delayed-reports,reported-failures'],
+  'truncated': [open_access, '--with', 'bursts,stuck-sessions', '--without', 'faults,restore,rollback,long-leases,far-regions,transient-points',
                 '--without', 'five-nodes,many-derived-grants,low-limits,checker'],
-  'abandoned': [stuck_runs, '--with', 'abandoned-calls,reported-failures'],
-  'confirm-closing': stuck_runs,
-  'confirm-early': [stuck_runs, '--with', 'reported-failures'],
-  'absence': [exposure_runs, '--with', 'point-kill'],
-  'absence-ended': [exposure_runs, '--with', 'point-partition,short-grants'],
-  'absence-unrecorded': [exposure_runs, '--with', 'point-kill,deferred-sessions'],
-  'window': [window_runs],
-  'window-blame': [window_runs, '--with', 'lock-subject'],
-  'open-grants': [exposure_runs, '--with', 'point-stop', '--without', 'point-kill,point-pause,point-partition'],
-  'ends-proxy': [exposure_runs, '--with', 'point-pause'],
-  'restore-exposure': ['--with', 'restore,stuck-sessions,lock-subject,offboard,bulk-revoke', '--without', 'faults,rollback,long-leases',
+  'abandoned': [open_access, stuck_runs, '--with', 'abandoned-calls,reported-failures'],
+  'confirm-closing': [open_access, stuck_runs],
+  'confirm-early': [open_access, stuck_runs, '--with', 'reported-failures'],
+  'absence': [open_access, exposure_runs, '--with', 'point-kill'],
+  'absence-ended': [open_access, exposure_runs, '--with', 'point-partition,short-grants'],
+  'absence-unrecorded': [open_access, exposure_runs, '--with', 'point-kill,deferred-sessions'],
+  'window': [open_access, window_runs],
+  'window-blame': ['G5 precision', window_runs, '--with', 'lock-subject'],
+  'open-grants': [open_access, exposure_runs, '--with', 'point-stop', '--without', 'point-kill,point-pause,point-partition'],
+  'ends-proxy': [open_access, exposure_runs, '--with', 'point-pause'],
+  'restore-exposure': [open_access, '--with', 'restore,stuck-sessions,lock-subject,offboard,bulk-revoke', '--without', 'faults,rollback,long-leases',
                        '--without', 'far-regions,transient-points,bursts,five-nodes,many-derived-grants,low-limits,checker'],
-  'scan-location': [exposure_runs, '--with', 'point-kill,location-changes'],
-  'scan-time': [exposure_runs, '--with', 'point-replace', '--without', 'point-stop,point-kill,point-pause'],
-  'locked-point': [exposure_runs, '--with', 'point-lock,stuck-sessions', '--without', 'point-stop,point-kill'],
-  'no-scan': [exposure_runs, '--with', 'point-kill'],
-  'max-work': [stuck_runs, '--with', 'max-work,abandoned-calls'],
-  'omission': [exposure_runs, '--with', 'point-kill'],
-  'limit-drop': [small_runs, '--with', 'low-limits,stuck-sessions'],
-  'limit-grants': [small_runs, '--with', 'low-limits,point-kill', '--without', 'stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace'],
-  'descendants': [stuck_runs, '--with', 'derived-grants'],
-  'other-names': [stuck_runs, '--with', 'second-name,lock-subject'],
-  'linked': [exposure_runs, '--with', 'stuck-sessions,point-partition'],
-  'blame': [stuck_runs, '--with', 'lock-subject'],
-  'check-only': [small_runs, '--with', 'checker'],
-  'deferred': [exposure_runs, '--with', 'deferred-sessions', '--without', 'faults'],
-  'session-ack': [exposure_runs, '--with', 'node-partition'],
+  'scan-location': [open_access, exposure_runs, '--with', 'point-kill,location-changes'],
+  'scan-time': [open_access, exposure_runs, '--with', 'point-replace', '--without', 'point-stop,point-kill,point-pause'],
+  'locked-point': [open_access, exposure_runs, '--with', 'point-lock,stuck-sessions', '--without', 'point-stop,point-kill'],
+  'no-scan': ['exposures are resolved after all faults', exposure_runs, '--with', 'point-kill'],
+  'max-work': [open_access, stuck_runs, '--with', 'max-work,abandoned-calls'],
+  'omission': [open_access, exposure_runs, '--with', 'point-kill'],
+  'limit-drop': [open_access, small_runs, '--with', 'low-limits,stuck-sessions'],
+  'limit-grants': [open_access, small_runs, '--with', 'low-limits,point-kill', '--without', 'stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace'],
+  'descendants': [open_access, stuck_runs, '--with', 'derived-grants'],
+  'other-names': [open_access, stuck_runs, '--with', 'second-name,lock-subject'],
+  'linked': [open_access, exposure_runs, '--with', 'stuck-sessions,point-partition'],
+  'blame': ['G5 precision', stuck_runs, '--with', 'lock-subject'],
+  'check-only': ['a check-only point has admitted', small_runs, '--with', 'checker'],
+  'deferred': ['G9 every session is in the audit log', exposure_runs, '--with', 'deferred-sessions', '--without', 'faults'],
+  'session-ack': ['G9 every session is in the audit log', exposure_runs, '--with', 'node-partition'],
 }
 foreach name, arguments : system_breaks
-  test('sim oracle catches broken ' + name, system_sim, suite: 'sim', timeout: 0,
+  test('sim oracle catches broken ' + name, system_sim, suite: 'sim', timeout: sim_timeout_s,
     args: ['--break', name, '--seeds', '1000', '--expect-caught', arguments])
 endforeach
+test('sim of the system rejects another violation than the expected one', system_sim, suite: 'sim', timeout: sim_timeout_s, should_fail: true,
+  args: ['--break', 'ring', '--seeds', '2', '--expect-caught', open_access, short_runs])
