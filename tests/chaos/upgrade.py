@@ -3,6 +3,7 @@ level. Each step is a round with the users and the oracles of main.py. tests/rel
 release and runs this program."""
 
 import argparse
+import contextlib
 import functools
 import os
 import pathlib
@@ -82,6 +83,12 @@ def check_level_is_refused(run, outdated):
     assert read_levels(run) == levels
 
 
+def check_level_is_current(run):
+    levels = read_levels(run)
+    run.deployment.cluster.lapse("operator", "cluster", "upgrade")
+    assert read_levels(run) == levels, "this version has a new feature level; omit --same-level"
+
+
 def count_second_streams(run):
     return sum(node.metric("lapse_second_streams") for node in run.deployment.cluster.nodes)
 
@@ -111,7 +118,7 @@ def raise_level(run):
     time.sleep(STEP_INTERVAL_S)
 
 
-def play_steps(run, previous):
+def play_steps(run, previous, has_same_level):
     """The rollback has the same order as the first upgrade, so that the nodes of each release restart while the
     enforcement points of each release are connected."""
     nodes, points = run.deployment.nodes, run.deployment.points
@@ -129,25 +136,30 @@ def play_steps(run, previous):
         play(name, functools.partial(restart, run, members, build), members)
 
     install("upgrade the nodes", nodes, BUILD)
-    check_level_is_refused(run, points)
+    if not has_same_level:
+        check_level_is_refused(run, points)
     install("upgrade the enforcement points", points, BUILD)
     install("roll back the nodes", nodes, previous)
-    # The previous release cannot verify the exposure of a newer instance. The next round must resolve it.
-    with unittest.mock.patch.object(run, "wait_resolved"):
+    # Release 0.7.0 cannot verify the exposure of a newer instance. The next round must resolve it.
+    with contextlib.nullcontext() if has_same_level else unittest.mock.patch.object(run, "wait_resolved"):
         install("roll back the enforcement points", points, previous)
     install("upgrade all but one enforcement point", other_points, BUILD)
     install("upgrade the nodes again", nodes, BUILD)
-    check_level_is_refused(run, [last_point])
+    if not has_same_level:
+        check_level_is_refused(run, [last_point])
     install("upgrade the last enforcement point", [last_point], BUILD)
-    play("raise the feature level", functools.partial(raise_level, run))
-    install("restart the nodes at the new level", nodes, BUILD)
+    if has_same_level:
+        check_level_is_current(run)
+    else:
+        play("raise the feature level", functools.partial(raise_level, run))
+        install("restart the nodes at the new level", nodes, BUILD)
     run.oracles.check_coverage(points)
 
 
 def main(options):
     run = Run(PreviousDeployment(options.previous))
     try:
-        play_steps(run, options.previous)
+        play_steps(run, options.previous, options.same_level)
     except Aborted:
         run.print_round()
     if options.keep:
@@ -164,6 +176,7 @@ if __name__ == "__main__":
     parser.add_argument(
         "previous", type=lambda path: pathlib.Path(path).resolve(), help="the build directory of the previous release"
     )
+    parser.add_argument("--same-level", action="store_true", help="the previous release has the current feature level")
     parser.add_argument("--keep", metavar="DIRECTORY", help="copy the whole timeline and all logs to this directory")
     chosen = parser.parse_args()
     sandbox.run(lambda: main(chosen))

@@ -5,6 +5,9 @@ previous_commit=7d5f142f45592cb1464834ab033cd4278baa280a
 # shellcheck disable=SC2034 # The tests read it.
 previous_version=0.7.0
 previous=$root/build-previous/$previous_commit
+# Release 1.0.0-rc.1, which has the current feature level.
+# shellcheck disable=SC2034
+candidate_commit=f4c251d2dd2a7089e647a2b9ec6a6d4ed9b40b65
 # Release 0.6.0, which creates clusters at a feature level that is no longer supported.
 # shellcheck disable=SC2034
 older_commit=534515aa0f1d07cc749b32610b3e93a923912081
