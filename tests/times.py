@@ -5,7 +5,7 @@ Prints a Markdown table of how long the parts of scripts/test took. For each bui
 lists the build and each kind of test, with the five slowest tests. It reads .ninja_log and meson-logs/*.json.
 
 The figures describe one complete run only if the run started without build directories, because earlier builds and
-tests are also counted. Builds and kinds of tests run in parallel, so the rows add up to more than the last row, "all".
+tests are also counted. Builds and kinds of tests run in parallel, so the rows add up to more than the last row, "Total".
 """
 
 import collections
@@ -46,11 +46,13 @@ def tests_by_kind(directory):
             try:
                 test = json.loads(line)
             except ValueError:
-                sys.exit(f"times.py: {log} has a line that isn't whole: do tests run just now?")
+                sys.exit(
+                    f"times.py: cannot parse {log}, because a line is incomplete; wait until the tests have finished"
+                )
             suites, _, name = test["name"].rpartition(" / ")
             kind = next(
                 (KINDS[suite] for suite in suites.partition(":")[2].split("+") if suite in KINDS),
-                "end to end, and others",
+                "cluster and repository",
             )
             kinds[kind].append((test["starttime"], test["duration"], name))
     return sorted(kinds.items(), reverse=True)
@@ -61,14 +63,14 @@ def rows(directory):
     steps = build_steps(directory)
     in_tests = sum(took for _, took, output in steps if output.startswith("tests/"))
     share = 100 * in_tests / max(1, sum(took for _, took, _ in steps))
-    yield f"`{directory.name}/`: build", steps, f"{len(steps)} steps; tests {share:.0f} %"
+    yield f"`{directory.name}/`: build", steps, f"{len(steps)} steps; tests take {share:.0f} % of the time"
     for kind, tests in tests_by_kind(directory):
         slowest = sorted(tests, key=lambda test: -test[1])[:SLOWEST]
         yield (
-            f"its {len(tests)} tests: {kind}",
+            f"`{directory.name}/`: {len(tests)} {kind} tests",
             tests,
-            f"{sum(took for _, took, _ in tests):,.0f} s in all: "
-            + ", ".join(f"{name} {took:.0f}" for _, took, name in slowest),
+            f"{sum(took for _, took, _ in tests):,.0f} s in total; the slowest: "
+            + ", ".join(f"{name} ({took:.0f} s)" for _, took, name in slowest),
         )
 
 
@@ -76,13 +78,13 @@ def main(*names):
     directories = [pathlib.Path(name).resolve() for name in names] or sorted(ROOT.glob("build*/"))
     directories = [directory for directory in directories if (directory / ".ninja_log").exists()]
     if not any(log for directory in directories for log in directory.glob("meson-logs/*.json")):
-        sys.exit(f"times.py: no tests have run in {' or '.join(names) or ROOT / 'build*'}: run scripts/test first")
-    print("| part | wall | what takes it |\n|---|---|---|")
+        sys.exit(f"times.py: no tests have run in {' or '.join(names) or ROOT / 'build*'}; run scripts/test first")
+    print("| Part | Elapsed time | Details |\n|---|---|---|")
     whole = []
-    for part, spans, what in (row for directory in directories for row in rows(directory)):
-        print(f"| {part} | {duration(spans)} | {what} |")
+    for part, spans, details in (row for directory in directories for row in rows(directory)):
+        print(f"| {part} | {duration(spans)} | {details} |")
         whole += spans
-    print(f"| all | {duration(whole)} | |")
+    print(f"| Total | {duration(whole)} | |")
 
 
 if __name__ == "__main__":

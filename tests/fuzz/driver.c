@@ -113,7 +113,7 @@ int main(int argc, char **argv)
     struct buf input;
     load_all(argv[1]);
     if (n_corpus == 0) {
-        (void)fprintf(stderr, "%s holds no corpus: mutations of nothing would find nothing\n", argv[1]);
+        (void)fprintf(stderr, "cannot fuzz, because %s contains no input; add a seed file\n", argv[1]);
         return 1;
     }
     for (size_t i = 0; i < n_corpus; i++)

@@ -72,8 +72,7 @@ int main(int argc, char **argv)
     for (int i = 0; i < CPU_SETSIZE; i++) {
         int failed = CPU_ISSET(i, &mine) ? start_watching(i) : 0;
         if (failed != 0) {
-            fprintf(stderr, "can't tell whether the machine stands still: no real-time priority: %s\n",
-                    strerror(failed));
+            fprintf(stderr, "cannot detect pauses of the machine without real-time priority: %s\n", strerror(failed));
             return CANT_TELL;
         }
     }

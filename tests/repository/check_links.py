@@ -39,10 +39,16 @@ def faults(page):
             yield f"{page.relative_to(ROOT)}: {link}: heading not found"
 
 
+def expand_path_macros(code):
+    """Replaces `DOCS "page.md"` with the whole path, for each macro that the file defines as a path under docs/."""
+    for macro, prefix in re.findall(r'^#define (\w+) +"(docs/[^"]*)"', code, flags=re.M):
+        code = re.sub(rf'(?<!#define )\b{macro}\s+"', f'"{prefix}', code)
+    return code
+
+
 def source_faults(source):
-    for name, anchor in re.findall(
-        r"((?:docs/\w+|client)/[\w/-]+\.md)(?:#([\w-]+))?", source.read_text(encoding="utf-8", errors="replace")
-    ):
+    code = expand_path_macros(source.read_text(encoding="utf-8", errors="replace"))
+    for name, anchor in re.findall(r"((?:docs/\w+|client)/[\w/-]+\.md)(?:#([\w-]+))?", code):
         if not (ROOT / name).exists():
             yield f"{source.relative_to(ROOT)}: {name}: file not found"
         elif anchor and anchor not in anchors(ROOT / name):
