@@ -1,8 +1,7 @@
 # The directories mirror the source tree. Each declares its Criterion programs in unit_programs:
 # name -> [sources, dependencies, optional C arguments].
 # A test that replaces a part of the product needs a program of its own. The suite "unit" runs them with sanitizers, and "quick" without.
-#
-#   ninja -C build tests/unit/test-store && build/tests/unit/test-store --filter 'locks/*'
+# Each file test_*.c is one Meson test, so that the files of a program run in parallel.
 #
 # LAPSE_FEW shortens long random runs, which sanitizers make ten times slower. scripts/test also sets it for the suite "quick".
 unit_env = ['SOURCE_ROOT=' + meson.project_source_root()] + (get_option('b_sanitize') == 'none' ? [] : ['LAPSE_FEW=1'])
@@ -21,13 +20,21 @@ echo_service = files('../e2e/grpc_echo/echo_service.c')
 foreach directory : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client'] + (features['bench'] ? ['bench'] : [])
   subdir(directory)
 endforeach
+# These files take the longest, so they start first.
+slow_files = ['test_link_near', 'test_link_budget', 'test_guard', 'test_guard_exposures', 'test_guard_sessions', 'test_audit',
+  'test_audit_hostile', 'test_audit_damage', 'test_barriers']
 foreach name, what : unit_programs
   program = executable('test-' + name, what[0], dependencies: [what[1], unit_dep], c_args: what.get(2, []),
       # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.
       override_options: 'optimization=@0@'.format(name.startswith('core-') ? 1 : 0))
   is_quick = name not in features # A program that is named after an optional feature requires it.
-  test(name, program, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 3600, env: unit_env,
-    priority: name in ['node', 'client', 'store', 'nearest'] ? 2 : 0) # The longest programs start first.
+  foreach source : what[0]
+    if fs.name(source).startswith('test_')
+      path = fs.parent(source) / fs.name(source)
+      test(path.split('tests/')[1], program, args: '--file=' + path, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 3600, env: unit_env,
+        priority: fs.stem(source) in slow_files ? 2 : 0)
+    endif
+  endforeach
   quick += is_quick ? program : []
   checked += program
 endforeach

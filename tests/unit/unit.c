@@ -3,12 +3,15 @@
  * Criterion 2.4 on its own reports success for a test that leaks memory or calls exit(0), and for a filter that
  * matches nothing. It also has no default timeout. runner/test_runner.py checks each rule that this file adds.
  *
+ * If the first argument is --file=PATH, only the tests of that source file run. PATH is relative to the source root.
+ *
  * Exit code: 0 if all selected tests passed, 77 if some were skipped and the others passed, 1 otherwise. */
 
 #include <criterion/hooks.h>
 #include <criterion/internal/ordered-set.h>
 #include <criterion/options.h>
 #include <criterion/stats.h>
+#include <fnmatch.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -20,6 +23,7 @@
 #define DEFAULT_TIMEOUT_S 600
 #define LONG_TIMEOUT_S 1800 /* With LAPSE_LONG, tests run more rounds and with more sanitizer checks. */
 #define EXIT_SKIPPED 77
+#define FILE_OPTION "--file="
 
 /* --- In the process of a test ------------------------------------------------------------------------------------- */
 
@@ -146,9 +150,31 @@ static void set_default_timeouts(struct criterion_test_set *tests)
     }
 }
 
-static int run_tests(struct criterion_test_set *tests)
+/* Disables the tests of all source files except `path`. Returns false if a test is in a file that Meson never
+ * selects. */
+static bool select_file(struct criterion_test_set *tests, const char *path)
 {
-    /* Tests run one at a time. Meson runs the test programs in parallel instead. */
+    FOREACH_SET (struct criterion_suite_set *suite, tests->suites) {
+        if (suite->tests == NULL)
+            continue;
+        FOREACH_SET (struct criterion_test *test, suite->tests) {
+            const char *file = test->data->file_;
+            if (fnmatch("test_*.c", basename(file), 0) != 0) {
+                fprintf(stderr, "the tests in %s would never run; move them to a file named test_*.c\n", file);
+                return false;
+            }
+            if (strstr(file, path) == NULL)
+                test->data->disabled = true;
+        }
+    }
+    return true;
+}
+
+static int run_tests(struct criterion_test_set *tests, const char *path)
+{
+    if (path != NULL && !select_file(tests, path))
+        return EXIT_FAILURE;
+    /* Tests run one at a time. Meson runs the test files in parallel instead. */
     if (criterion_options.jobs > 1) {
         fputs("cannot run tests in parallel, because Criterion 2.4 then loses timeouts; omit --jobs\n", stderr);
         return EXIT_FAILURE;
@@ -169,7 +195,14 @@ static int run_tests(struct criterion_test_set *tests)
 int main(int argc, char **argv)
 {
     struct criterion_test_set *tests = criterion_initialize();
-    int status = criterion_handle_args(argc, argv, true) ? run_tests(tests) : EXIT_SUCCESS;
+    const char *path = NULL;
+    if (argc > 1 && strncmp(argv[1], FILE_OPTION, strlen(FILE_OPTION)) == 0) {
+        path = argv[1] + strlen(FILE_OPTION);
+        argv[1] = argv[0];
+        argv++;
+        argc--;
+    }
+    int status = criterion_handle_args(argc, argv, true) ? run_tests(tests, path) : EXIT_SUCCESS;
     criterion_finalize(tests);
     return status;
 }

@@ -45,6 +45,11 @@ class Runner(Case):
     def test_a_skip_does_not_hide_a_failure(self):
         self.expect("@(control/skips|expectation/in_body)", 1, "planted failure")
 
+    def test_a_file_that_meson_would_not_select_fails(self):
+        result = subprocess.run([PROGRAM, "--file=tests/unit/test_other.c"], capture_output=True, text=True)
+        self.assertEqual(result.returncode, 1)
+        self.assertIn("planted_faults.c would never run", result.stderr)
+
     def test_a_filter_that_matches_nothing_fails(self):
         self.expect("control/misspelled", 1, "no test matches")
 
