@@ -17,6 +17,8 @@
 # network access.
 # shellcheck shell=bash disable=SC2016,SC2154
 
+. "$root/tests/support/logs.sh"
+
 machines_cache=/var/tmp/lapse-machines
 # The packages that a document may install. They are downloaded in advance, because the machines cannot reach Debian's mirror.
 machine_packages=(curl faketime nginx-light postgresql postgresql-client sudo)
@@ -64,7 +66,8 @@ machines_prepare() {
   install_missing debootstrap systemd-container util-linux iproute2
   work=$(mktemp -d -p /var/tmp lapse-machines.XXXXXX)
   switch=$(basename "$work")
-  trap machines_end EXIT
+  trap 'machines_end $?' EXIT
+  trap 'exit 143' TERM
   mkdir -p "$work/packages" "$machines_cache"
   printf '127.0.0.1 localhost\n' >"$work/hosts"
   ip netns add "$switch"
@@ -252,10 +255,13 @@ machine_wipe() {
   machines_start "$1"
 }
 
+# Removes all machines. After a failure, keeps the /var/log of each, whose journal "journalctl -D" reads. machines_end EXIT-CODE
 machines_end() {
-  local name
+  local name logs=''
+  [[ $1 == @(0|77) ]] || create_test_directory logs
   for name in "${!machine_pid[@]}"; do
     machine_kill "$name" 2>/dev/null || true
+    [ -z "$logs" ] || { cp -r "$work/$name/disk/var/log" "$logs/$name" && cp "$work/$name/boot" "$logs/$name"; } || true
     umount "$work/$name/disk" || true
     ip netns del "$switch-$name" || true
   done

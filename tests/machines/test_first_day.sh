@@ -262,7 +262,7 @@ round_adopted() {
 }
 
 machines_begin "${1:-$root/build-packages}"
-trap '[ -z "${provider:-}" ] || kill "$provider"; machines_end' EXIT
+trap 'code=$?; [ -z "${provider:-}" ] || kill "$provider"; machines_end "$code"' EXIT
 old=$work/before
 mkdir "$old"
 git -C "$root" archive $before_plans docs | tar -x -C "$old"

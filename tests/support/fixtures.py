@@ -2,11 +2,42 @@
 
 import contextlib
 import os
+import pathlib
 from unittest import mock
 
 import pytest
 
 from tests.support import harness
+from tests.support.logs import Logs
+
+
+class LogsPlugin:
+    """Keeps the logs of a session's processes unless the session passes."""
+
+    def __init__(self, config):
+        self.logs = Logs(pathlib.Path(config.args[0].partition("::")[0]).stem)
+
+    def pytest_report_header(self):
+        return self.logs.describe()
+
+    def pytest_runtest_setup(self, item):
+        self.logs.record(f"test started: {item.nodeid}")
+
+    def pytest_runtest_logreport(self, report):
+        if report.failed and self.logs.is_owner:
+            self.logs.record(f"test failed: {report.nodeid}")
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_sessionfinish(self, session, exitstatus):
+        self.logs.close(has_passed=exitstatus == pytest.ExitCode.OK or not session.testscollected)
+
+    def pytest_terminal_summary(self, terminalreporter):
+        if self.logs.dir.exists():
+            terminalreporter.write_line(self.logs.describe())
+
+
+def pytest_sessionstart(session):
+    session.config.pluginmanager.register(LogsPlugin(session.config))
 
 
 @pytest.fixture(scope="session", autouse=True)

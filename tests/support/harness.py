@@ -2,8 +2,8 @@
 
 A Cluster uses one temporary directory, with keys under pki/ and a data directory, configuration and log for each node.
 This module starts every process and terminates it by its pid. `with Cluster() as cluster:` cleans up completely, even
-after a failure. Timeouts are long enough for a busy machine: `eventually` fails only after 180 s, or after
-LAPSE_WAIT_TIMEOUT_S."""
+after a failure, and logs.py keeps the logs. With LAPSE_KEEP=1, the whole directory remains. Timeouts are long enough
+for a busy machine: `eventually` fails only after 180 s, or after LAPSE_WAIT_TIMEOUT_S."""
 
 import atexit
 import contextlib
@@ -191,7 +191,7 @@ def _lock_block():
             return lock, first, 0
         except OSError:
             lock.close()
-    raise AssertionError("no block of ports is free: are that many tests running?")
+    raise AssertionError("cannot reserve a block of ports, because all are in use; run fewer tests in parallel")
 
 
 def _is_free(port):
@@ -223,7 +223,7 @@ def free_ports(n):
     while len(ports) < n:
         port = first + tried % PORTS_BLOCK
         tried += 1
-        assert tried < 100 * PORTS_BLOCK, "this process's ports are all taken"
+        assert tried < 100 * PORTS_BLOCK, "all ports in this process's block are in use"
         if _is_free(port) and port not in ports:
             ports.append(port)
     _ports = lock, first, tried
@@ -478,17 +478,14 @@ class Cluster:
                 )  # LeakSanitizer reports leaks only on a clean exit.
             elif node.process is not None:  # The node exited by itself. tests/run.py searches this line for crashes.
                 print(f"node {node.id} exited {node.process.returncode}", file=sys.stderr)
-        if kind is not None and os.environ.get("LAPSE_KEEP"):
-            print(f"kept: {self.dir}", file=sys.stderr)
-            return
-        if kind is not None:
-            for node in self.nodes:
-                print(f"--- node {node.id}, end of its log\n{node.log()[-3000:]}", file=sys.stderr)
         logs = [
             node.log() for node in self.nodes if checks_leaks
         ]  # Read the logs only now, so that they include the output at exit.
         reports = [log[max(0, log.index("Sanitizer") - 100) :][:8000] for log in logs if "Sanitizer" in log]
-        shutil.rmtree(self.dir, ignore_errors=True)
+        if os.environ.get("LAPSE_KEEP"):
+            print(f"kept: {self.dir}", file=sys.stderr)
+        else:
+            shutil.rmtree(self.dir, ignore_errors=True)
         assert not reports, "\n".join(reports)
 
     # --- The lapse command --------------------------------------------------------------------------------------------

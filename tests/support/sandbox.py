@@ -17,6 +17,7 @@ import unittest
 
 from tests.support import npm
 from tests.support.harness import BUILD, prepare_process
+from tests.support.logs import Logs
 
 UNSHARE = ["setpriv", "--pdeathsig=KILL", "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child"]
 INIT = ["sh", "-c", 'mount -t tmpfs tmpfs "$TMPDIR" && "$@"; exit', "init"]
@@ -50,15 +51,19 @@ def command(module, *options):
 
 def run(main):
     """Runs this program again in a sandbox, calls `main` there, and exits with the code that `main` returns."""
+    logs = Logs("chaos")
     if is_inside():
         prepare_process()
         leave(main())
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, lambda received, _: sys.exit(128 + received))
+    print(logs.describe(), flush=True)
     try:
         with create() as prefix:
             # subprocess.run kills its child when a signal handler raises SystemExit.
-            sys.exit(subprocess.run([*prefix, sys.executable, "-u", *sys.orig_argv[1:]]).returncode)
+            code = subprocess.run([*prefix, sys.executable, "-u", *sys.orig_argv[1:]]).returncode
     except unittest.SkipTest as reason:
         print(f"skipped: {reason}")
-        sys.exit(npm.EXIT_SKIPPED)
+        code = npm.EXIT_SKIPPED
+    logs.close(has_passed=code in (0, npm.EXIT_SKIPPED))
+    sys.exit(code)

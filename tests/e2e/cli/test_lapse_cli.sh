@@ -10,14 +10,16 @@ set -u
 lapse=$(realpath "$1")
 issuers=$(realpath "$(dirname "$0")/../../../dist/issuers")
 conventions=$(realpath "$(dirname "$0")/../../support/json_conventions.py")
-work=$(mktemp -d)
+. "$(dirname "$0")/../../support/logs.sh"
+create_test_directory work
 node=
 failed=0
 passed=0
 
 finish() {
+    local status=$?
     if [[ -n $node ]]; then kill -9 "$node" 2>/dev/null; wait "$node" 2>/dev/null; fi
-    rm -rf "$work"
+    remove_test_directory "$status" "$work"
 }
 trap finish EXIT
 

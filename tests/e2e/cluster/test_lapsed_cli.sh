@@ -5,8 +5,9 @@
 set -u
 lapsed=$1
 root=$2
-dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
+. "$(dirname "$0")/../../support/logs.sh"
+create_test_directory dir
+trap 'remove_test_directory $? "$dir"' EXIT
 umask 077
 failed=0
 n=0
@@ -170,7 +171,7 @@ expect 78 'chmod 600' "$lapsed" --config "$dir/printed.conf"
 
 # --- A development cluster starts, serves, stops, and restarts with its data. -----------------------------------------
 pid=
-trap 'if [ -n "$pid" ]; then kill -9 "$pid"; fi; rm -rf "$dir"' EXIT
+trap 'code=$?; if [ -n "$pid" ]; then kill -9 "$pid"; fi; remove_test_directory "$code" "$dir"' EXIT
 start_dev() {
   exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # Two nodes that start at the same time would choose the same ports.
   : >"$dir/out" # Otherwise the previous node's output would match, and this node would be signalled before it handles signals.

@@ -5,9 +5,10 @@
 set -u
 root=$1
 export LAPSE_BUILD=$2
-dir=$(mktemp -d)
+. "$(dirname "$0")/../../support/logs.sh"
+create_test_directory dir
 failed=0
-trap '"$root/scripts/dev-cluster" stop "$dir/first" >/dev/null 2>&1; rm -rf "$dir"' EXIT
+trap 'code=$?; "$root/scripts/dev-cluster" stop "$dir/first" >/dev/null 2>&1; remove_test_directory "$code" "$dir"' EXIT
 hold() {
   local what=$1
   shift

@@ -7,11 +7,13 @@
 # shellcheck disable=SC2046 # The output of pkg-config must be split into words.
 set -eu
 source=$(realpath "$1") build=$(realpath "$2") lapsed=$(realpath "$3")
-work=$(mktemp -d)
+. "$(dirname "$0")/../../support/logs.sh"
+create_test_directory work
 node=
 finish() {
+    local status=$?
     if [[ -n $node ]]; then kill -9 "$node" 2>/dev/null; wait "$node" 2>/dev/null || true; fi
-    rm -rf "$work"
+    remove_test_directory "$status" "$work"
 }
 trap finish EXIT
 
