@@ -226,6 +226,13 @@ configure_minimal() {
   configure "$root/build" gcc "$@"
 }
 
+# Prints the number of seconds for which the suites "seeds" and "libfuzzer" each search for defects.
+search_seconds() {
+  local seconds=${LAPSE_SEARCH_SECONDS:-1800}
+  [[ $seconds =~ ^[1-9][0-9]*$ ]] || die "LAPSE_SEARCH_SECONDS is \"$seconds\", which is invalid; set it to a positive number of seconds"
+  echo "$seconds"
+}
+
 # Runs Python tests with Debian's pytest, and prints their output while they run. run_pytest PYTEST-ARGUMENT...
 run_pytest() {
   /usr/bin/python3 -u -m pytest -v --capture=no "$@"

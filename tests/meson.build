@@ -35,6 +35,8 @@ if has_core_features
     'unit': [json_probe, make_corpus, planted_faults],
     'repository': [machine_pauses],
     'e2e': e2e_programs,
+    'integrations': e2e_programs,
+    'enumerations': e2e_programs + [hung_disk],
     'peers': e2e_programs,
     'fault': [lapsed, lapse_exe, guard_probe, hung_disk, no_threads, request_grants],
     'chaos': [lapsed, lapse_exe],
@@ -48,9 +50,11 @@ foreach line : run_command(python, files('support/discover.py'), check: true).st
   suites = fields[1].split(',')
   selection = fields[2] == '' ? [] : ['-m', fields[2]]
   is_slow = fields[3] == 'slow'
+  priority = is_slow ? 1 : 0
+  priority += 'alone' in suites ? 3 : 0 # Such a test runs first, because it would otherwise wait for the longest running test.
   if path.split('/')[0] in ['integrations', 'chaos'] ? has_all_features : has_core_features or suites == ['quick']
     test(path, python, args: [pytest, selection, files(path)], suite: suites,
-      timeout: is_slow ? 3600 : 1800, priority: is_slow ? 1 : 0, is_parallel: 'alone' not in suites,
+      timeout: is_slow ? 3600 : 1800, priority: priority, is_parallel: 'alone' not in suites and 'enumerations' not in suites,
       env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: programs_of_suite.get(suites[0], []))
   endif
 endforeach

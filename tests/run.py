@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Usage: tests/run.py BUILD_DIR LOGBASE [MESON-TEST-ARGUMENT...]
+"""Usage: tests/run.py BUILD_DIR LOGBASE [--rebuild] [MESON-TEST-ARGUMENT...]
 
 Runs `meson test`, and distinguishes real failures from those caused by a pause of the machine. During the run,
 machine-pauses (tests/pauses/) records when the machine was not running. If exactly one test fails, it uses real
@@ -10,6 +10,8 @@ clusters, and the machine paused during it, then that test is retried alone. The
     or "G5 broken: ..."
   - a crash or a sanitizer finding
 
+With --rebuild, Meson first builds the programs that the selected tests need.
+
 The last line is "N passed, N failed, N skipped". The lines before it name the failed and the skipped tests, and give
 a command that reruns each failed case. A Python test file that skips any of its cases counts as skipped, and one that
 runs no case has failed. Exit code:
@@ -19,7 +21,7 @@ runs no case has failed. Exit code:
   3  a failure occurred that is never retried
 
 Logs are in BUILD_DIR/meson-logs/: LOGBASE.json and .txt, LOGBASE.pauses, and for a retried test LOGBASE-first.txt
-and LOGBASE-again.txt.
+and LOGBASE-again.txt. The summary names the directory with the logs of a failed test's processes.
 """
 
 import argparse
@@ -34,7 +36,7 @@ import sys
 import time
 
 GUARANTEES = pathlib.Path(__file__).resolve().with_name("guarantees.md")
-RETRYABLE_SUITES = {"e2e", "fault", "repository", "peers"}
+RETRYABLE_SUITES = {"e2e", "integrations", "fault", "repository", "peers"}
 # Matches the output of a failed check of a guarantee, a failed CHECK (base/check.h), a sanitizer, or
 # tests/support/harness.py when a process died of a signal other than SIGKILL and SIGTERM.
 FINAL = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")
@@ -98,6 +100,11 @@ class Test:
         selections = selections or [[arg for arg in args if arg.startswith("--test-args=")]]
         return [" ".join([*variables, shlex.join(command + selection)]) for selection in selections]
 
+    def evidence(self):
+        """Returns the lines that name the logs of the test's processes, or replay a simulator's failed seeds."""
+        lines = re.findall(r"^ *((?:process logs|replay): .*)", self.output, flags=re.M)
+        return list(dict.fromkeys(lines))[:RERUN_COMMANDS_MAX]
+
     def pauses(self, pauses):
         return [pause for pause in pauses if pause.begin < self.end and pause.begin + pause.length > self.begin]
 
@@ -114,9 +121,9 @@ class Run:
         """Runs tests. Returns their results, and whether meson exited with 0."""
         noted = self.logs / f"{logbase}.json"
         noted.unlink(missing_ok=True)
-        code = subprocess.call(
-            ["meson", "test", "-C", self.build, "--no-rebuild", "--print-errorlogs", "--logbase", logbase, *args]
-        )
+        options = [] if "--rebuild" in args else ["--no-rebuild"]
+        options += ["--print-errorlogs", "--logbase", logbase, *(arg for arg in args if arg != "--rebuild")]
+        code = subprocess.call(["meson", "test", "-C", self.build, *options])
         return [
             Test(line) for line in noted.read_text(encoding="utf-8").splitlines()
         ] if noted.exists() else [], code == 0
@@ -159,6 +166,8 @@ class Run:
             start = time.strftime("%H:%M:%S", time.localtime(pause.begin))
             print(f"  {start}: CPU {pause.processor:.0f} was paused for {pause.length:.1f} s")
         print(f"  logs: {self.log('-first.txt')}, {self.log('-again.txt')}")
+        for line in test.evidence():
+            print(f"  {line}")
         return passed
 
 
@@ -180,8 +189,10 @@ def main(build, logbase, *args):
         print(f"FAILED: {test.name} (log: {run.log('.txt')})")
         for command in test.rerun_commands(build, args):
             print(f"  rerun: {command}")
+        for line in test.evidence():
+            print(f"  {line}")
     if n_failed and not failed:
-        print(f"FAILED: meson test found no test in {build}, or could not run")
+        print(f"FAILED: meson test found no test in {build}, or could not build or run it")
     for test in skipped:
         print(f"SKIPPED: {test.name}: {test.skip_reason()}")
     print(f"{passed} passed, {n_failed} failed, {len(skipped)} skipped")

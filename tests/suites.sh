@@ -4,7 +4,7 @@
 #
 # A suite without SCRIPT consists of the Meson tests that have NAME among their suites. SCRIPT installs its own Debian packages. It exits
 # with 0 for success, or prints "skipped: REASON" and exits with 77 if it lacks a program from outside Debian. If SCRIPT is a Python test file,
-# pytest runs it.
+# pytest runs it. The suites "sim-sanitized" and "seeds" run tests of "sim" with other arguments. Each suite of --full needs a job in .ci/run.
 #
 # RUNS-IN is the smallest run that includes the suite: "default" (no arguments), "--full" or "--all". NEEDS lists prerequisites:
 #
@@ -17,24 +17,29 @@
 #     root     root privileges; the chaos tests and some e2e, fault and unit tests also require them
 #
 # Three further Meson suites are labels. "no-sanitizer" excludes a cluster test from the run with sanitizers, "long" restricts a test
-# to --all, and "alone" runs a long test of e2e or chaos while no other test runs.
+# to --all, and "alone" runs a cluster test while no other test runs.
 # shellcheck shell=bash
 
 suite quick      default 'minimal'     'Criterion tests, a few simulator seeds, and the main job on three nodes'
 suite unit       --full  'tools'       'Criterion tests of single modules, with sanitizers'
 suite fuzz       --full  'tools'       'Mutated input for every parser, with sanitizers'
 suite sim        --full  'build'       'Deterministic simulation with injected faults'
-suite e2e        --full  'build npm'   'Real clusters with real clients, proxies and databases'
+suite sim-sanitized --full 'tools'     'Five seeds of each simulation of a guarantee, with sanitizers'
+suite e2e        --full  'build npm'   'Real clusters with real clients and web proxies'
+suite integrations --full 'build npm'  'The integrations with real clusters, databases, sshd and sudo'
 suite fault      --full  'build npm'   'Attacks, partitions and failing disks against real clusters'
 suite chaos      --full  'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
 suite repository --full  'build'       'Includes, links, documents and the test runner'
 suite lint       --full  'npm'         'Formatters and linters for C, Python, shell and JavaScript' scripts/lint
+suite seeds      --all   'build'       'The simulations of the guarantees with new seeds'
+suite libfuzzer  --all   'tools'       'Every fuzz target under libFuzzer' tests/fuzz/libfuzzer.sh
+suite enumerations --all 'root build'  'Every method, field or combination of which --full tests a sample'
 suite libraft    --all   'tools'       'The simulators with assertions and sanitizers in libraft' tests/analysis/libraft.sh
 suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh
 suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py
 suite peers      --all   'bench build' 'The benchmark against NATS'
 suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/agent/test_conformance_current.py
-suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
+suite upgrade    --all   'root build npm' 'A rolling upgrade from each supported release, and a rollback' tests/releases/upgrade.sh
 suite arm64      --all   'root build'  'Unit tests, simulators and clusters on arm64, under qemu-user' tests/arm64/run.sh
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/cluster/test_threads.sh
 suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/integrations/common/test_monitoring.py

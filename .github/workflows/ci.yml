@@ -5,12 +5,17 @@ on:
     branches: [main]
     tags: ['v*']
   pull_request:
+  schedule:
+    - cron: '17 2 * * *'
 permissions:
   contents: read
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        job: ${{ fromJSON(github.event_name == 'schedule' && '["nightly"]' || '["core", "sanitizers", "integrations"]') }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
     container:
       image: debian:12
       # The fault tests create namespaces and mounts. An init process must reap the processes that the tests orphan.
@@ -21,7 +26,18 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --system --add safe.directory "$PWD"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.job }}
+        # The limit applies to this step, so that the logs are uploaded after a timeout.
+        timeout-minutes: ${{ matrix.job == 'nightly' && 300 || 90 }}
+      # An artifact cannot contain sockets, or names with colons.
+      - name: Archive the logs
+        if: always()
+        run: tar -czf logs.tar.gz --ignore-failed-read /tmp/lapse-logs-* build*/*.log build*/meson-logs build-fuzz/findings || test -s logs.tar.gz
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: logs-${{ matrix.job }}
+          path: logs.tar.gz
   package:
     if: github.ref_type == 'tag'
     needs: test

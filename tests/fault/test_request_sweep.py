@@ -67,7 +67,7 @@ def test_a_rejected_renewal_logs_out_even_if_the_reason_is_truncated_inside_a_ch
     assert [login.name for login in sweep.require("Logins/List", {}).logins] == [bystander["login"]]
 
 
-@pytest.mark.long
+@pytest.mark.enumeration
 @pytest.mark.parametrize("service", sorted({example.method.split("/")[0] for example in EXAMPLES}))
 def test_G11_no_request_aborts_a_node(sweep, service):
     for example in EXAMPLES:

@@ -2,6 +2,7 @@
 
 Most cases run copies of them in a tiny project with its own suites, so Lapse is not built."""
 
+import json
 import os
 import pathlib
 import re
@@ -19,6 +20,7 @@ SCRIPTS = {
     "passes": "true",
     "records": 'build=$1; shift; echo "${build##*/} $*" >>"$build/../recorded"',
     "fails": "exit 5",
+    "fails-again": 'echo "  replay: sim --seed $4"; mkdir once',
     "rejects-systemd": "! printenv NOTIFY_SOCKET",
     "skips": "echo 'skipped: frobnicator is missing'; exit 77",
     "skips-a-case": "echo 'SKIPPED [1] test_a.py:3: frobnicator is missing'",
@@ -67,6 +69,10 @@ class Arguments(unittest.TestCase):
             "--fast": 'unknown argument "--fast"',
             "--list --all": "--list cannot be combined",
             "unit": 'unknown argument "unit"',
+            "tests/test_missing.c": "does not exist",
+            f"{ROOT}/tests/run.py": "is not a test file",
+            f"{ROOT}/tests/unit": "is not a test file",
+            f"--full {__file__}": "cannot be combined",
         }.items():
             with self.subTest(arguments):
                 result = run(ROOT / "scripts/test", *arguments.split())
@@ -144,6 +150,33 @@ class ScriptSuites(Project):
         self.expect("scripts/test", 1, "1 passed, 1 failed, 0 skipped", 'FAILED: a: its prerequisite "debs" failed')
 
 
+class Jobs(Project):
+    """scripts/test fails if a test is in no suite, so a test is in a job if its suite is."""
+
+    def setUp(self):
+        super().setUp()
+        declared = re.findall(r"^suite (\S+) +(\S+)", (ROOT / "tests/suites.sh").read_text(), re.M)
+        self.declare(*(f"{name} {runs_in} '' A passes" for name, runs_in in declared))
+
+    def list_suites(self, program, *arguments):
+        result = run(self.root / program, *arguments)
+        self.assertEqual(result.returncode, 0, result.stdout)
+        return re.findall(r"^== suite (\S+):", result.stdout, re.M)
+
+    def test_each_suite_of_the_full_run_is_in_exactly_one_job_of_the_workflow(self):
+        workflow = (ROOT / ".github/workflows/ci.yml").read_text()
+        scheduled, jobs = map(json.loads, re.findall(r"'(\[.*?\])'", workflow))
+        full = self.list_suites("scripts/test", "--full")
+        self.assertEqual(full[0], "quick")
+        self.assertEqual(self.list_suites(".ci/run"), full)
+        self.assertCountEqual([suite for job in jobs for suite in self.list_suites(".ci/run", job)], full)
+        self.assertEqual(self.list_suites(".ci/run", *scheduled)[:3], ["seeds", "libfuzzer", "enumerations"])
+
+    def test_wrong_arguments_are_rejected(self):
+        self.expect(".ci/run cor", 1, 'run: unknown job "cor"; see .ci/run --help')
+        self.expect(".ci/run core nightly", 1, "run: expected at most one job, but got 2; see .ci/run --help")
+
+
 class MesonSuites(Project):
     def declare_tests(self, *tests, project="project('lapse')\n"):
         (self.root / "meson_options.txt").write_text(MESON_OPTIONS)
@@ -182,15 +215,28 @@ class MesonSuites(Project):
             "belong to no suite.*fails.*skips",
         )
 
+    def test_new_seeds_run_until_one_fails_and_the_summary_replays_it(self):
+        self.declare("seeds --all build A")
+        self.declare_tests(project="project('lapse')\ntest('sim G1', find_program('./fails-again'), suite: 'sim')")
+        self.expect("scripts/test --suite seeds", 3, "1 passed, 1 failed, 0 skipped", r"replay: sim --seed \d+")
+
     def test_each_tier_uses_the_right_builds(self):
-        self.declare("quick default minimal A", "unit --full tools A", "sim --full build A", "e2e --full build A")
+        self.declare(
+            "quick default minimal A",
+            "unit --full tools A",
+            "sim --full build A",
+            "e2e --full build A",
+            "sim-sanitized --full tools A",
+            "seeds --all build A",
+            "enumerations --all build A",
+        )
         self.declare_tests(
             project="""project('lapse', 'c')
             foreach name : ['checked', 'quick']
               alias_target(name, custom_target(output: name + '.out', command: 'true', capture: true))
             endforeach
             foreach name, suites : {'unit': ['unit', 'quick'], 'sim G1': 'sim', 'e2e': 'e2e',
-                                    'plain': ['e2e', 'no-sanitizer'],
+                                    'plain': ['e2e', 'no-sanitizer'], 'enumeration': 'enumerations',
                                     'long': ['e2e', 'no-sanitizer', 'long'],
                                     'alone': ['e2e', 'no-sanitizer', 'long', 'alone']}
               test(name, find_program('./records'), args: [meson.project_build_root(), name], suite: suites)
@@ -200,11 +246,19 @@ class MesonSuites(Project):
         log = self.root / "recorded"
         quick, optimized = ["build unit"], ["build sim G1", "build e2e", "build plain"]
         rest = [*optimized, "build-sanitize unit", "build-sanitize sim G1 --seeds 5"]
-        release = [*optimized, "build unit", "build sim G1 --seeds 400", "build long", "build alone"]
+        release = [
+            *optimized,
+            "build unit",
+            "build sim G1 --seeds 400",
+            "build long",
+            "build alone",
+            "build enumeration",
+        ]
         release += [f"build-sanitize-clang {name}" for name in ("unit", "sim G1 --seeds 5", "e2e")]
         for command, expected in {
             "scripts/test": quick,
             "scripts/test --suite unit": ["build-sanitize unit"],
+            "scripts/test --suite sim-sanitized": ["build-sanitize sim G1 --seeds 5"],
             "scripts/test --full": quick + rest,
             ".ci/run": quick + rest,
             "scripts/test --all": quick + release,
@@ -268,6 +322,16 @@ class Cases(unittest.TestCase):
             result = run("sh", "-c", f"cd {self.root} && {command}")
             self.assertNotEqual(result.returncode, 0)
             self.assertRegex(result.stdout, r"Tested: 1 \| Passing: 0| 1 failed, 1 deselected ")
+
+    def test_one_file_is_built_and_run_alone(self):
+        source = self.root / "tests/test_one.c"
+        with open(self.root / "meson.build", "a") as file:
+            file.write("test('test_one.c', executable('one', 'tests/test_one.c'), suite: ['e2e', 'quick'])\n")
+        for body, status, counts in ("0", 0, "1 passed, 0"), ("oops", 1, "0 passed, 1"), ("1", 1, "0 passed, 1"):
+            source.write_text(f"int main(void) {{ return {body}; }}")
+            self.expect(f"scripts/test {source}", status, f"{counts} failed, 0 skipped")
+        self.assertFalse((self.root / "build/cases").exists())
+        self.assertEqual((self.root / "installed").read_text(), "--tests\n")
 
     def test_a_compiler_error_is_printed(self):
         (self.root / "cases.c").write_text("#error planted\n")

@@ -9,8 +9,8 @@ import pytest
 from tests.support.discover import list_meson_tests
 from tests.support.harness import ROOT
 
-HEADER = """import contextlib, os, unittest, pytest
-from tests.support import harness
+HEADER = """import contextlib, os, subprocess, tempfile, unittest, pytest
+from tests.support import harness, sandbox
 
 @contextlib.contextmanager
 def child():
@@ -33,7 +33,8 @@ def run_planted(tmp_path):
     def run(*sources, **variables):
         for number, source in enumerate(sources):
             (tmp_path / f"test_{number}.py").write_text(HEADER + source)
-        env = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, [ROOT, *sys.path])), "LAPSE_LONG": ""} | variables
+        env = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, [ROOT, *sys.path])), "LAPSE_LONG": ""}
+        env |= {"LAPSE_TEST_LOGS": "", "TMPDIR": str(tmp_path), "PYTHONUNBUFFERED": "1"} | variables
         done = subprocess.run(
             [sys.executable, "-m", "pytest", "."], cwd=tmp_path, env=env, capture_output=True, text=True
         )
@@ -58,6 +59,43 @@ class Cases(unittest.TestCase):
     assert code == 1 and " 2 failed, " in output and " 2 skipped" in output, output
     for expected in "planted skip", "planted failure", "exited 0 before it completed this test", "no namespaces":
         assert expected in output
+
+
+STARTS_PROCESSES = """
+sandbox.npm.fetch_mcp = lambda: None
+class Cases(unittest.TestCase):
+    def test_starts_processes(self):
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        def log(word, target="&2", **streams):
+            subprocess.run(f"echo $WORD-line >{target}", shell=True, env={"WORD": word}, cwd=directory, **streams)
+        for word in "first", "restarted":
+            with open(f"{directory}/server", "a") as file:
+                log(word, stdout=file, stderr=subprocess.STDOUT)
+        assert open(f"{directory}/server").read().split() == ["first-line", "restarted-line"]
+        log("discarded", stderr=subprocess.DEVNULL)
+        log("captured", stderr=subprocess.PIPE)
+        log("indirect", "own.log")
+        """
+
+
+@pytest.mark.parametrize("marker", ["", "pytestmark = pytest.mark.isolated(by=sandbox.create)"], ids=["", "sandbox"])
+@pytest.mark.parametrize(
+    "outcome",
+    ["pass", "self.fail()", "with self.subTest(): self.fail()", "os.kill(os.getpid(), 9)"],
+    ids=["success", "failure", "subtest", "killed"],
+)
+def test_only_a_failed_test_keeps_the_logs_of_its_processes(run_planted, tmp_path, marker, outcome):
+    code, output = run_planted(marker + STARTS_PROCESSES + outcome)
+    if " 1 skipped" in output:
+        pytest.skip("the sandbox requires root")
+    directories = list(tmp_path.glob("lapse-logs-*"))
+    if outcome == "pass":
+        assert code == 0 and not directories, output
+        return
+    assert code != 0 and f"process logs: {directories[0]}\n" in output, output
+    saved = "".join(path.read_text() for path in directories[0].rglob("*") if path.is_file())
+    for word in ["first", "restarted", "discarded", "captured"] + ([] if "kill" in outcome else ["indirect"]):
+        assert saved.count(f"{word}-line") == 1, saved
 
 
 def test_an_error_in_a_class_cleanup_fails_the_run(run_planted):
@@ -100,7 +138,7 @@ def test_directories_and_markers_determine_the_meson_tests(tmp_path):
         "e2e/api/test_new_call.py": "@pytest.mark.quick\ndef test_a(): pass\n\n@pytest.mark.long\ndef test_b(): pass\n",
         "e2e/api/test_other.py": "pytestmark = pytest.mark.external\n",
         "fault/test_soak.py": "pytestmark = [\n    pytest.mark.no_sanitizer,\n    pytest.mark.long,\n]\n",
-        "fault/test_load.py": "pytestmark = pytest.mark.alone\n",
+        "fault/test_load.py": "pytestmark = pytest.mark.alone\n\n@pytest.mark.enumeration\ndef test_a(): pass\n",
         "releases/test_peer.py": 'pytestmark = [pytest.mark.suite("peers"), pytest.mark.slow]\n',
     }.items():
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
@@ -109,6 +147,7 @@ def test_directories_and_markers_determine_the_meson_tests(tmp_path):
         "e2e/api/test_new_call.py:e2e::normal",
         "e2e/api/test_new_call.py:quick:quick:slow",
         "fault/test_load.py:fault,alone::normal",
+        "fault/test_load.py:enumerations:enumeration:slow",
         "fault/test_soak.py:fault,no-sanitizer,long:long:normal",
         "releases/test_peer.py:peers::slow",
     ]

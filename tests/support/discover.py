@@ -8,7 +8,7 @@ import re
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 # A test belongs to the suite with the name of its top-level directory, except in these directories.
-SUITE_OF_DIRECTORY = {"integrations": "e2e", "pauses": "repository", "releases": "e2e"}
+SUITE_OF_DIRECTORY = {"pauses": "repository", "releases": "e2e"}
 
 
 def read_file_markers(source):
@@ -30,6 +30,8 @@ def list_meson_tests(tests):
         yield str(path), ",".join([suite, *labels]), "long" if "long" in markers else "", speed
         if "quick" in markers or re.search(r"^ *@pytest\.mark\.quick$", source, re.M):
             yield str(path), "quick", "quick", "slow"
+        if re.search(r"^ *@pytest\.mark\.enumeration$", source, re.M):
+            yield str(path), "enumerations", "enumeration", "slow"
 
 
 if __name__ == "__main__":

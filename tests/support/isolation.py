@@ -84,7 +84,7 @@ class Parent:
         self.cleanups.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler))
         reader, writer = os.pipe()
         self.pipe = self.cleanups.enter_context(open(reader, encoding="utf-8"))
-        options = [f"--report-fd={writer}", "-m", "long or not long", "-qq", "--no-summary"]
+        options = [f"--report-fd={writer}", "-m", "enumeration or long or not long", "-qq", "--no-summary"]
         options += [f"--capture={option.capture}", f"--tb={option.tbstyle}", f"--maxfail={option.maxfail or 0}"]
         command = [*prefix, sys.executable, "-u", "-m", "pytest", *options, "-oconsole_output_style=classic", *cases]
         self.module, self.child = first.module, subprocess.Popen(command, pass_fds=[writer])

@@ -27,8 +27,12 @@ def pytest_ignore_collect(collection_path):
 
 def pytest_collection_modifyitems(config, items):
     includes_long = IS_LONG or re.search(r"\blong\b", config.option.markexpr)
+    # The suite "enumerations" uses only the optimized build, so a long run with sanitizers includes its cases.
+    includes_enumerations = "enumeration" in config.option.markexpr or (IS_LONG and is_sanitized())
 
     def is_omitted(item):
+        if item.get_closest_marker("enumeration") and not includes_enumerations:
+            return True
         long = item.get_closest_marker("long")
         if long and not includes_long and item.name != long.kwargs.get("except_for"):
             return True
