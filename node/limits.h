@@ -66,7 +66,7 @@
 #define LIMIT_CLIENT_MEMORY_MAX (1024ull * 1024 * 1024)
 /* Memory that a principal may use even if other principals have used up the memory for clients. */
 #define LIMIT_PRINCIPAL_MEMORY_MIN (128u * 1024)
-/* Memory that a connection may use even if its principal has exceeded its share. */
+/* Memory that a connection may use beyond its principal's share, unless the principal holds two thirds of the pool. */
 #define LIMIT_CONNECTION_MEMORY_MIN (32u * 1024)
 /* Size up to which a response is delivered even if its principal has exceeded its share. */
 #define LIMIT_SMALL_RESPONSE_BYTES (4u * 1024)

@@ -232,7 +232,10 @@ lapse_result admission_request(struct admission *admission, struct admission_ent
 
 lapse_result admission_begin(struct admission *admission, struct admission_entry *entry, struct lapse_error *error)
 {
-    lapse_result result = lapse_ok();
+    /* The caller may have sent the headers of many calls while it still used little memory. */
+    lapse_result result = admission_check_memory(entry, error);
+    if (!lapse_is_ok(result))
+        return result;
     lock_admission(admission);
     if (entry->calls < admission->limits.calls_per_principal)
         entry->calls++;

@@ -21,8 +21,12 @@ static void measure_connection(struct edge_connection *connection, bool is_exact
 
 static bool must_evict(const struct edge_connection *connection)
 {
-    return connection->memory.bytes > LIMIT_CONNECTION_MEMORY_MIN &&
-           memory_account_is_overdrawn(connection->memory.account);
+    const struct memory_charge *charge = &connection->memory;
+    if (charge->bytes > LIMIT_CONNECTION_MEMORY_MIN)
+        return memory_account_is_overdrawn(charge->account);
+    /* Thousands of small connections could otherwise fill the pool of a small node. */
+    return charge->bytes > 0 && !admission_is_trusted(connection->entry) &&
+           memory_account_dominates_pool(charge->account);
 }
 
 static void enforce_share(struct edge_connection *connection)

@@ -39,3 +39,8 @@ bool memory_account_is_overdrawn(const struct memory_account *account)
 {
     return exceeds_free_memory(account, 1);
 }
+
+bool memory_account_dominates_pool(const struct memory_account *account)
+{
+    return account->bytes > account->pool->size / 3 * 2;
+}

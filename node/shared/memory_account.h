@@ -39,5 +39,7 @@ void memory_charge_set(struct memory_charge *charge, size_t bytes);
 lapse_result memory_account_check(const struct memory_account *account, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns whether memory must be taken away from the principal. */
 bool memory_account_is_overdrawn(const struct memory_account *account);
+/* Returns whether the account alone holds more than two thirds of the pool. */
+bool memory_account_dominates_pool(const struct memory_account *account);
 
 #endif

@@ -1,6 +1,7 @@
 """Tests that the memory which a client occupies at a node is charged to its principal, wherever that memory is."""
 
 import pathlib
+import resource
 import struct
 import unittest
 
@@ -85,6 +86,17 @@ class MemoryShares(unittest.TestCase):
         self.assert_only_rejected("dev2")
         self.assertIn("closed a connection", self.node.log())
         self.assertFalse(idle.is_closed())
+
+    @pytest.mark.long
+    def test_G8_many_small_connections_leave_memory_for_other_principals(self):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        headers = frame(h.HEADERS, h.END_HEADERS, 1, json_headers("POST", "/lapse.v1.Grants/List"))
+        raws = [self.connect("dev2", window=0) for _ in range(4000)]
+        for data in headers, frame(h.DATA, 0, 1, b" " * 16000):
+            for raw in raws:
+                raw.send(data)
+        eventually("the principal loses connections", lambda: self.node.metric("lapse_connections") < len(raws))
+        self.assert_only_rejected("dev2")
 
     def test_G8_socket_buffers_are_charged_and_a_point_of_the_same_principal_keeps_its_stream(self):
         with Point(self.cluster, "same-principal", node=self.node, lease_ms=60000) as point:

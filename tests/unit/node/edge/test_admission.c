@@ -160,6 +160,7 @@ Test(admission, G8_full_memory_rejects_no_call_of_a_modest_principal_or_of_an_op
     expect(lapse_is_ok(admission_check_memory(greedy, &error)));
     expect(lapse_is_ok(admission_take_slot(admission, greedy, &slot, SLOT_OTHER, &error)));
     expect_eq(admission_check_memory(greedy, &error).code, LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(admission_begin(admission, greedy, &error).code, LAPSE_RESOURCE_EXHAUSTED, "also after the headers");
     admission_free(admission);
 }
 
