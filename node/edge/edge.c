@@ -60,6 +60,9 @@ struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t
     struct edge_connection *connection = edge_connection_of(call);
     struct core_call *core_request = edge_new_connection_call(op, connection, timeout_ms);
     core_request->turn_owner = grpc_connection_stream(connection->grpc)->turn_owner;
+    /* A reconnecting point needs the list of members before it can open its stream. */
+    if (op == CORE_MEMBERS && admission_is_trusted(connection->entry))
+        core_request->turn_owner = TURN_EXEMPT;
     core_request->reply_turns = connection->edge->turns;
     core_request->memory.account = admission_account(connection->entry);
     core_request->method = grpc_call_method(call)->path;

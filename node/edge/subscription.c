@@ -54,6 +54,13 @@ void subscription_mark(struct subscription *subscription, uint64_t revision,
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
 
+static void exempt_call(struct core_call *call)
+{
+    call->turn_owner = TURN_EXEMPT;
+    memory_charge_set(&call->memory, 0);
+    call->memory.account = NULL;
+}
+
 lapse_result subscription_init(struct subscription *subscription, struct grpc_call *grpc, enum core_op opening_op,
                                const struct subscription_handler *handler, struct lapse_error *error)
 {
@@ -68,7 +75,7 @@ lapse_result subscription_init(struct subscription *subscription, struct grpc_ca
     subscription->core_request->owner = subscription;
     subscription->core_request->on_response = on_core_response;
     if (handler->is_point && admission_is_trusted(connection->entry))
-        subscription->core_request->turn_owner = TURN_EXEMPT; /* The lease of a reconnecting point is running out. */
+        exempt_call(subscription->core_request); /* The lease of a reconnecting point is running out. */
     subscription_scheduler_join(&subscription->edge->scheduler, subscription);
     lapse_result result = admission_begin(subscription->edge->admission, connection->entry, error);
     if (lapse_is_ok(result))
@@ -256,19 +263,21 @@ static void send_slice(struct subscription *subscription)
  * principal, and a point that is delayed or disconnected denies access. */
 static void exempt_point(struct subscription *subscription)
 {
-    struct core_call *call = subscription->core_request;
     subscription->is_exempt = true;
-    call->turn_owner = TURN_EXEMPT;
-    memory_charge_set(&call->memory, 0);
-    call->memory.account = NULL;
+    exempt_call(subscription->core_request);
     edge_connection_of(subscription->grpc)->point_streams++;
 }
 
-/* Stops counting the subscription as a call in flight once its stream is closed and the core has responded. */
+/* Stops counting the subscription as a call in flight once its stream is closed and the core has responded. An
+ * exempt call ends with its stream, so that the attempts that a fleet cancels during an election block no new ones. */
 static void end_call_if_done(struct subscription *subscription)
 {
-    if (subscription->grpc == NULL && !subscription->waits && subscription->entry != NULL)
+    if (subscription->grpc != NULL || subscription->entry == NULL)
+        return;
+    if (!subscription->waits || subscription->core_request->turn_owner == TURN_EXEMPT) {
         admission_end(subscription->edge->admission, subscription->entry);
+        subscription->entry = NULL;
+    }
 }
 
 /* Handles the response to the opening call, to a request for a snapshot's slice, or to a recheck of the roles. */

@@ -236,7 +236,7 @@ static void serve_watches(struct edge *edge)
     while (has_budget(scheduler, until_ns) && !fair_queue_is_empty(&scheduler->due_watches)) {
         struct subscription *watch =
             CONTAINER_OF(fair_queue_take(&scheduler->due_watches), struct subscription, in_due_watches);
-        /* A turn that waits is charged in advance, so that the principal's calls do not queue behind all its watches. */
+        /* A waiting turn is charged in advance, so that the principal's calls do not queue behind all its watches. */
         scheduler->spent += turns_have_time(edge->turns) ? 0 : SEND_COST;
         watch->turn.run = run_watch_turn;
         turns_run(edge->turns, watch->core_request->turn_owner, &watch->turn);
