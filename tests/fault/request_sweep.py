@@ -321,7 +321,7 @@ class Sweep:
 
     def send_largest(self, example, paths):
         """Enlarges one string or list after the other, and keeps each change that the node accepts. The result tests
-        the buffers whose size is a sum of limits."""
+        the buffers whose size is a sum of limits. Returns the largest request."""
         edits, request = [], self.valid
 
         def keep_if_accepted(path, values):
@@ -338,6 +338,7 @@ class Sweep:
                 keep_if_accepted(path, (variants.repeat_element(element, n) for n in variants.max_counts(path[-1])))
         for sender in *list_senders(example), (example.caller, "padded"):
             self.send_variant(example, edits, *sender)
+        return request
 
     # --- Oracle -------------------------------------------------------------------------------------------------------
 

@@ -17,6 +17,7 @@
  *
  *   watch NAME SUBJECT RESOURCE ACTION    {"kind": "watch", "slot": N}; then "change" whenever its decision changes
  *   check SUBJECT RESOURCE ACTION         {"kind": "check", "permit": ..., "verdict": ..., ...}
+ *   use SUBJECT RESOURCE ACTION           like "check", but consumes a use of a counted grant
  *   wait REVISION MS                      {"kind": "wait", "code": ..., "message": ...}
  *   session SUBJECT RESOURCE ACTION DESCRIPTION
  *                                         {"kind": "session", "number": N or 0, "verdict": ..., "grant": ...}
@@ -217,6 +218,17 @@ static void cmd_check(struct probe *probe, char *const words[])
     print_event("check", json_decision(&decision));
 }
 
+static void cmd_use(struct probe *probe, char *const words[])
+{
+    const struct lapse_guard_query query = {.subject = words[0], .resource = words[1], .action = words[2]};
+    struct lapse_guard_decision decision;
+    struct lapse_error error;
+    if (lapse_is_ok(lapse_guard_use(probe->guard, &query, 5000, &decision, &error)))
+        print_event("use", json_decision(&decision));
+    else
+        print_event("use", json_pack("{s:b, s:s}", "permit", false, "message", error.message));
+}
+
 static void cmd_wait(struct probe *probe, char *const words[])
 {
     struct lapse_error error = {.code = LAPSE_OK};
@@ -411,9 +423,10 @@ static const struct command {
     uint32_t words; /* Number of required arguments. */
     void (*run)(struct probe *probe, char *const words[]);
 } commands[] = {
-    {"watch", 4, cmd_watch},   {"check", 3, cmd_check},     {"wait", 2, cmd_wait},   {"session", 4, cmd_session},
-    {"end", 1, cmd_end},       {"hold", 0, cmd_hold},       {"spend", 4, cmd_spend}, {"rest", 0, cmd_rest},
-    {"status", 0, cmd_status}, {"release", 0, cmd_release}, {"fail", 1, cmd_fail},   {"scanned", 0, cmd_scanned},
+    {"watch", 4, cmd_watch},     {"check", 3, cmd_check},   {"use", 3, cmd_use},         {"wait", 2, cmd_wait},
+    {"session", 4, cmd_session}, {"end", 1, cmd_end},       {"hold", 0, cmd_hold},       {"spend", 4, cmd_spend},
+    {"rest", 0, cmd_rest},       {"status", 0, cmd_status}, {"release", 0, cmd_release}, {"fail", 1, cmd_fail},
+    {"scanned", 0, cmd_scanned},
 };
 
 /* Executes one command line. Returns false for "quit". */
