@@ -35,7 +35,7 @@ if has_core_features
     'unit': [json_probe, make_corpus, planted_faults],
     'repository': [machine_pauses],
     'e2e': e2e_programs,
-    'integrations': e2e_programs,
+    'integrations': e2e_programs + [hung_disk],
     'enumerations': e2e_programs + [hung_disk],
     'peers': e2e_programs,
     'fault': [lapsed, lapse_exe, guard_probe, hung_disk, no_threads, request_grants],

@@ -76,8 +76,14 @@ class Test:
         return (
             self.suites.isdisjoint(RETRYABLE_SUITES)
             or FINAL.search(self.output) is not None
+            or any(FINAL.search(log) for log in self.read_process_logs())
             or any(name.startswith("test_G") or f"`{name}`" in page for name in failed)
         )
+
+    def read_process_logs(self):
+        for directory in set(re.findall(r"^process logs: (.+)", self.output, flags=re.M)):
+            for path in filter(pathlib.Path.is_file, pathlib.Path(directory).rglob("*.log")):
+                yield path.read_text(encoding="utf-8", errors="replace")
 
     def failed_cases(self):
         """Returns, for each failed case, the argument with which Criterion or pytest selects it."""

@@ -5,7 +5,7 @@ Prints a Markdown table of how long the parts of scripts/test took. For each bui
 lists the build and each kind of test, with the five slowest tests. It reads .ninja_log and meson-logs/*.json.
 
 The figures describe one complete run only if the run started without build directories, because earlier builds and
-tests are also counted. Builds and kinds of tests run in parallel, so the rows add up to more than the last row, "Total".
+tests are also counted. Builds and kinds of tests run in parallel, so the rows add up to more than the total.
 """
 
 import collections

@@ -161,7 +161,7 @@ def prepared():
 def cluster(prepared):
     for node in prepared.nodes:
         node.restore_copy(node.dir.with_suffix(".copy"))
-        node.log_path.write_text("")
+        node.log_path.unlink(missing_ok=True)
     yield prepared
     for node in prepared.alive():
         node.kill()

@@ -67,7 +67,6 @@ machines_prepare() {
   work=$(mktemp -d -p /var/tmp lapse-machines.XXXXXX)
   switch=$(basename "$work")
   trap 'machines_end $?' EXIT
-  trap 'exit 143' TERM
   mkdir -p "$work/packages" "$machines_cache"
   printf '127.0.0.1 localhost\n' >"$work/hosts"
   ip netns add "$switch"
@@ -258,7 +257,7 @@ machine_wipe() {
 # Removes all machines. After a failure, keeps the /var/log of each, whose journal "journalctl -D" reads. machines_end EXIT-CODE
 machines_end() {
   local name logs=''
-  [[ $1 == @(0|77) ]] || create_test_directory logs
+  [[ $1 == @(0|77) ]] || logs=$(create_test_directory)
   for name in "${!machine_pid[@]}"; do
     machine_kill "$name" 2>/dev/null || true
     [ -z "$logs" ] || { cp -r "$work/$name/disk/var/log" "$logs/$name" && cp "$work/$name/boot" "$logs/$name"; } || true

@@ -262,6 +262,7 @@ round_adopted() {
 }
 
 machines_begin "${1:-$root/build-packages}"
+code=
 trap 'code=$?; [ -z "${provider:-}" ] || kill "$provider"; machines_end "$code"' EXIT
 old=$work/before
 mkdir "$old"

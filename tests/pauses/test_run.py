@@ -134,6 +134,11 @@ class Runner(unittest.TestCase):
                 self.assert_final(3, GOOD, record("e2e / pam", "FAIL", **fields))
                 (self.build / "calls").unlink()
 
+    def test_a_crash_in_a_kept_log_is_never_excused(self):
+        (self.build / "node1.log").write_text("==7==ERROR: AddressSanitizer: heap-use-after-free")
+        self.assert_final(3, GOOD, record("e2e / pam", "FAIL", error=f"timed out\nprocess logs: {self.build}\n"))
+        self.assertIn(f"\n  process logs: {self.build}\n", self.output)
+
     def test_a_crash_is_never_excused(self):
         for output in (
             "node 2 exited -11",

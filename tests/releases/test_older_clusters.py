@@ -111,7 +111,7 @@ class OlderClusters(unittest.TestCase):
         empty.place = ["env", f"LAPSED_NODE_JOIN={cluster.members}"]
         self.nodes.append(empty)
         for node in lagging, empty:
-            node.log_path.write_text("")
+            node.log_path.unlink(missing_ok=True)
             start(node, BUILD)
         for node in lagging, empty:
             eventually(f"node {node.id} waits for a quorum", lambda: not node.is_ready() and "no quorum" in node.log())

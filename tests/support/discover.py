@@ -30,7 +30,7 @@ def list_meson_tests(tests):
         yield str(path), ",".join([suite, *labels]), "long" if "long" in markers else "", speed
         if "quick" in markers or re.search(r"^ *@pytest\.mark\.quick$", source, re.M):
             yield str(path), "quick", "quick", "slow"
-        if re.search(r"^ *@pytest\.mark\.enumeration$", source, re.M):
+        if "enumeration" in markers or re.search(r"^[^'\"#\n]*pytest\.mark\.enumeration\b", source, re.M):
             yield str(path), "enumerations", "enumeration", "slow"
 
 

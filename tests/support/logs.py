@@ -7,7 +7,8 @@ contains:
     processes.log    the start of each test and process, and the exit code and captured errors of each command
     DIRECTORY/FILE   each file that was a process's standard error, and each *.log of a directory that a test removed
 
-Output that a test reads from the pipe of a running process is not saved."""
+Output that a test reads from the pipe of a running process is not saved. To start a log from scratch, unlink the file,
+because truncating it also empties the saved link."""
 
 import contextlib
 import errno
@@ -51,9 +52,11 @@ class Logs:
         if self.is_owner and has_passed:
             shutil.rmtree(self.dir)
 
-    def record(self, message):
+    def record(self, message, output=None):
         now = time.time()
         line = f"{time.strftime('%FT%T', time.gmtime(now))}.{int(now % 1 * 1000):03}Z {message[:RECORD_LENGTH_MAX]}"
+        if output:
+            line += "\n" + os.fsdecode(output[-RECORD_LENGTH_MAX:])
         with contextlib.suppress(ValueError):  # A thread's command may finish after `close`.
             self.journal.write(line.rstrip().encode(errors="replace") + b"\n")
 
@@ -73,10 +76,13 @@ class Logs:
         self.record(f"process {process.pid} started: {command}")
 
     def communicate(self, communicate, process, *args, **options):
-        output, errors = communicate(process, *args, **options)
-        text = errors or (process.returncode and output) or ""
-        text = text.decode(errors="replace") if isinstance(text, bytes) else text
-        self.record(f"process {process.pid} finished with code {process.returncode}\n{text}")
+        try:
+            output, errors = communicate(process, *args, **options)
+        except subprocess.TimeoutExpired as error:
+            self.record(f"process {process.pid} timed out", error.stderr or error.output)
+            raise
+        details = errors or (output if process.returncode else None)
+        self.record(f"process {process.pid} finished with code {process.returncode}", details)
         return output, errors
 
     def remove_tree(self, remove, root, *args, **options):
@@ -89,8 +95,8 @@ class Logs:
 
     def save_open_file(self, descriptor):
         def redirect(path, saved):
-            """Moves a log out of a sandbox's temporary directory, which disappears with the sandbox."""
-            if path.stat().st_dev == os.stat(tempfile.gettempdir()).st_dev:
+            """Moves a log out of a private mount, which disappears with the test."""
+            if path.suffix == ".log" or path.stat().st_dev == os.stat(tempfile.gettempdir()).st_dev:
                 shutil.move(path, saved)
                 path.symlink_to(saved)
                 with open(saved, "ab") as file:

@@ -1,13 +1,14 @@
 # Keeps the files of a failed shell test, as logs.py does for the Python tests. Source this file.
 # shellcheck shell=bash
 
-# Creates the test's working directory, prints it for tests/run.py, and stores it in a variable. create_test_directory VARIABLE
+# Without these traps, an exit trap would see the exit code of the last command.
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+# Creates the test's working directory and prints its path. The line on standard error is for tests/run.py.
 create_test_directory() {
-  printf -v "$1" %s "$(mktemp -d -t lapse-logs-XXXXXX)"
-  echo "process logs: ${!1}"
-  # Without these traps, the exit trap would see the exit code of the last command.
-  trap 'exit 130' INT
-  trap 'exit 143' TERM
+  local directory
+  directory=$(mktemp -d -t lapse-logs-XXXXXX) && echo "process logs: $directory" >&2 && echo "$directory"
 }
 
 # Removes the directory unless the test has failed. remove_test_directory EXIT-CODE DIR

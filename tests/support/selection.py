@@ -31,7 +31,8 @@ def pytest_collection_modifyitems(config, items):
     includes_enumerations = "enumeration" in config.option.markexpr or (IS_LONG and is_sanitized())
 
     def is_omitted(item):
-        if item.get_closest_marker("enumeration") and not includes_enumerations:
+        enumeration = item.get_closest_marker("enumeration")
+        if enumeration and not includes_enumerations and not enumeration.kwargs.get("has_sample"):
             return True
         long = item.get_closest_marker("long")
         if long and not includes_long and item.name != long.kwargs.get("except_for"):

@@ -2,7 +2,7 @@
 user's checks must be allowed meanwhile, and must not wait for that backlog (G8).
 
 The routes and their requests come from the OpenAPI document and from the agent's sources, so a new route needs no entry
-here. A sample runs by default, and every combination with LAPSE_LONG=1."""
+here. A sample runs by default, and every combination with -m enumeration."""
 
 import contextlib
 import http.client
@@ -193,7 +193,7 @@ def list_cases():
         behaviours += ["revision"] * route.accepts_revision + ["unfinished"] * isinstance(route, HttpRoute)
         for behaviour in behaviours:
             case = f"{name}-{behaviour}"
-            yield pytest.param(route, behaviour, id=case, marks=() if case in SAMPLE else pytest.mark.long)
+            yield pytest.param(route, behaviour, id=case, marks=() if case in SAMPLE else pytest.mark.enumeration)
 
 
 class Site:
@@ -279,7 +279,7 @@ def test_G8_a_flood_of_one_subject_denies_no_other(site, stack, route, behaviour
         assert site.count_flood_uses() - uses_before < USES_MAX
 
 
-@pytest.mark.long
+@pytest.mark.enumeration
 @pytest.mark.parametrize("name", ["go", "nodejs", "python"])
 def test_G11_a_burst_of_one_user_may_use_all_connections_of_a_session_client(site, stack, name):
     route = ROUTES[name]

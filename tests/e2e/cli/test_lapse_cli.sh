@@ -11,7 +11,7 @@ lapse=$(realpath "$1")
 issuers=$(realpath "$(dirname "$0")/../../../dist/issuers")
 conventions=$(realpath "$(dirname "$0")/../../support/json_conventions.py")
 . "$(dirname "$0")/../../support/logs.sh"
-create_test_directory work
+work=$(create_test_directory)
 node=
 failed=0
 passed=0

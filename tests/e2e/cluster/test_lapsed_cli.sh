@@ -6,7 +6,7 @@ set -u
 lapsed=$1
 root=$2
 . "$(dirname "$0")/../../support/logs.sh"
-create_test_directory dir
+dir=$(create_test_directory)
 trap 'remove_test_directory $? "$dir"' EXIT
 umask 077
 failed=0
@@ -171,6 +171,7 @@ expect 78 'chmod 600' "$lapsed" --config "$dir/printed.conf"
 
 # --- A development cluster starts, serves, stops, and restarts with its data. -----------------------------------------
 pid=
+code=
 trap 'code=$?; if [ -n "$pid" ]; then kill -9 "$pid"; fi; remove_test_directory "$code" "$dir"' EXIT
 start_dev() {
   exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # Two nodes that start at the same time would choose the same ports.

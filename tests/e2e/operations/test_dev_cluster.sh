@@ -6,8 +6,9 @@ set -u
 root=$1
 export LAPSE_BUILD=$2
 . "$(dirname "$0")/../../support/logs.sh"
-create_test_directory dir
+dir=$(create_test_directory)
 failed=0
+code=
 trap 'code=$?; "$root/scripts/dev-cluster" stop "$dir/first" >/dev/null 2>&1; remove_test_directory "$code" "$dir"' EXIT
 hold() {
   local what=$1

@@ -8,7 +8,7 @@
 set -eu
 source=$(realpath "$1") build=$(realpath "$2") lapsed=$(realpath "$3")
 . "$(dirname "$0")/../../support/logs.sh"
-create_test_directory work
+work=$(create_test_directory)
 node=
 finish() {
     local status=$?

@@ -363,7 +363,7 @@ class Probe(Client):
         self.prober = Prober(self.cluster, {"stock": target}, interval_s=600)
 
     def start(self):
-        self.prober.log_path.write_text("")
+        self.prober.log_path.unlink(missing_ok=True)
         with self.machine.place.entered():
             self.prober.start()
 

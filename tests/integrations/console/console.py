@@ -30,6 +30,7 @@ class Console:
         self.environment, self.token, self.process = environment, None, None
 
     def __enter__(self):
+        self.log_path.unlink(missing_ok=True)
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(
                 self.command, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log

@@ -89,6 +89,7 @@ class ConsoleShares(SharedConsole):
         finally:
             self.cluster.nodes[0].resume()
 
+    @pytest.mark.enumeration(has_sample=True)
     def test_G8_the_waiting_requests_of_all_logins_of_a_user_have_one_share(self):
         for method, path in list_routes(WATCH, LIST):
             name = f"flooder{next(self.numbers)}"
@@ -104,6 +105,7 @@ class ConsoleShares(SharedConsole):
                 for browser in browsers:
                     self.assertEqual(browser.ask("POST", LOGOUT, {})[0], 401 if path == LOGOUT else 200)
 
+    @pytest.mark.enumeration(has_sample=True)
     def test_G8_unfinished_requests_take_little_memory(self):
         user, before = self.log_in("dev1"), self.read_peak_memory()
         # The console routes a request only when it is complete, so one RPC represents the others.
@@ -149,10 +151,10 @@ class ConsoleShares(SharedConsole):
             self.assert_bystander_is_served()
             self.assertLess(self.read_peak_memory() - before + self.read_socket_queues()[1], 1.5 * OUTPUT_SHARE)
 
-    @pytest.mark.long
+    @pytest.mark.enumeration
     def test_G8_unread_responses_stay_within_the_share(self):
         self.assert_unread_output_is_bounded(LIST, {"page_size": 1000}, 150)
 
-    @pytest.mark.long
+    @pytest.mark.enumeration
     def test_G8_unread_events_stay_within_the_share(self):
         self.assert_unread_output_is_bounded(WATCH, {"snapshot": True}, 60)

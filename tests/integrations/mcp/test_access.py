@@ -342,7 +342,7 @@ class Access(unittest.TestCase):
         other.file.write_text(text)
         agent = new_agent()
         certificate, key, ca = cluster.pki.files(agent.user)
-        other.log_path.write_text("")
+        other.log_path.unlink(missing_ok=True)
         with other:
             same = agents.connect("new", url=other.url, tls={"ca": ca, "cert": certificate, "key": key})
             for _ in range(5):

@@ -315,6 +315,7 @@ class Containers(WithServer):
         gateway.file.write_text(gateway.file.read_text().replace(f"id = mcp-{name}", "id = ${hostname}"))
         gateway.log_path = self.directory / f"{host}.log"
         script = f'echo {host} >/proc/sys/kernel/hostname && exec "$@"'
+        gateway.log_path.unlink(missing_ok=True)
         with open(gateway.log_path, "w") as log:
             gateway.process = subprocess.Popen(
                 ["unshare", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", script, "-"]
