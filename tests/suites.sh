@@ -20,7 +20,7 @@
 # to --all, and "alone" runs a cluster test while no other test runs.
 # shellcheck shell=bash
 
-suite quick      default 'minimal'     'Criterion tests, a few simulator seeds, and the main job on three nodes'
+suite quick      default 'minimal'     'Criterion tests, a few simulator seeds, and revocation on three nodes'
 suite unit       --full  'tools'       'Criterion tests of single modules, with sanitizers'
 suite fuzz       --full  'tools'       'Mutated input for every parser, with sanitizers'
 suite sim        --full  'build'       'Deterministic simulation with injected faults'
