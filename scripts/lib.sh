@@ -6,6 +6,9 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # The programs that a script starts are not systemd services, even if the script runs in a service or under systemd-nspawn.
 unset NOTIFY_SOCKET WATCHDOG_PID WATCHDOG_USEC RUNTIME_DIRECTORY
 
+# With relative paths, several checkouts can share the objects in ccache if its option hash_dir is off.
+export CCACHE_BASEDIR=${CCACHE_BASEDIR:-$root}
+
 # Lapse requires exactly this libraft release. See docs/internals/libraft.md.
 libraft_version=0.22.1
 libraft_sha256=7e45b6f24f3671c9bfd5b146814493f87cb2e560712bd469c1f5969a4b94291a
