@@ -92,7 +92,7 @@ class MemoryShares(unittest.TestCase):
         resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
         headers = frame(h.HEADERS, h.END_HEADERS, 1, json_headers("POST", "/lapse.v1.Grants/List"))
         raws = [self.connect("dev2", window=0) for _ in range(4000)]
-        for data in headers, frame(h.DATA, 0, 1, b" " * 16000):
+        for data in headers, frame(h.DATA, 0, 1, b" " * 8000):
             for raw in raws:
                 raw.send(data)
         eventually("the principal loses connections", lambda: self.node.metric("lapse_connections") < len(raws))
