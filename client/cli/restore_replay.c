@@ -17,8 +17,8 @@
 #include "client/cli/lists.h"
 #include "client/cli/policies.h"
 #include "client/cli/policy/policy_diff.h"
+#include "client/cli/restore_lineage.h"
 #include "client/rpc.h"
-#include "proto/grant/chain.h"
 #include "proto/grant/lock.h"
 #include "proto/policy/change_set.h"
 
@@ -55,17 +55,16 @@ enum known {
     KNOWN = REMOVED + ARRAY_LEN(removals)
 };
 
+/* One history of the cluster, and its changes that the restored state lacks. */
 struct since {
     const struct lapse_cluster_status *status;
     char caller[LIMIT_PRINCIPAL + 1];
-    /* The export's hash at the backup's revision differs from the backup's, so the two have different histories. */
-    bool other_history;
-    bool is_linked;          /* A record has shown that the export continues the restored state. */
-    bool is_abandoned;       /* The export continues that state with an earlier restore of it. */
-    uint64_t epoch_revision; /* Revision of the export's first EPOCH_STARTED event, or 0. */
-    size_t n_rejected;       /* Number of changes that the cluster refused to repeat. */
-    int64_t certificate_ms;  /* The longest lifetime of login certificates that an issuer was given after the backup. */
-    json_t *known[KNOWN];    /* The changes found in the export: one set of names for each kind of change. */
+    char *path; /* The archive of one epoch of an audit backup, or NULL for the exports on the command line. */
+    struct lineage_match match;
+    struct audit_proof proof;
+    size_t n_rejected;      /* Number of changes that the cluster refused to repeat. */
+    int64_t certificate_ms; /* The longest lifetime of login certificates that an issuer was given after the backup. */
+    json_t *known[KNOWN];   /* The changes found in the export: one set of names for each kind of change. */
 };
 
 /* --- Reading the export ------------------------------------------------------------------------------------------- */
@@ -153,33 +152,21 @@ static void note_object(struct since *since, const char *type, const json_t *eve
         json_object_del(since->known[BULK_REVOCATIONS], bulk_id);
 }
 
-/* Returns whether `record`, which has the restored revision or the next one, is in the restored state's hash chain. */
-static bool matches_restored_hash(const struct lapse_epoch_start *start, const struct lapse_audit_record *record)
+static void forget_changes(struct since *since)
 {
-    struct chain_head expected;
-    if (start->hash.len != sizeof expected.hash)
-        return false;
-    memcpy(expected.hash, start->hash.data, sizeof expected.hash);
-    if (record->revision > start->revision)
-        chain_extend(&expected, record->epoch, slice_of(record->event.data, record->event.len));
-    return slice_equal(slice_of(expected.hash, sizeof expected.hash), slice_of(record->hash.data, record->hash.len));
+    for (size_t i = 0; i < KNOWN; i++)
+        json_object_clear(since->known[i]);
 }
 
 static void on_record(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
     struct since *since = arg;
-    const struct lapse_epoch_start *start = &since->status->epoch_start;
     const char *type = audit_text(event, "type");
-    if (record->revision == start->revision || record->revision == start->revision + 1) {
-        since->other_history |= !matches_restored_hash(start, record);
-        since->is_linked = !since->other_history;
-    }
-    if (strcmp(type, "EVENT_EPOCH_STARTED") == 0) {
-        since->is_abandoned |= record->revision == start->revision + 1;
-        since->epoch_revision = since->epoch_revision == 0 ? record->revision : since->epoch_revision;
-    }
-    /* The revisions of two histories are not comparable. An epoch starts at the time of the restored state. */
-    if (since->is_linked ? record->revision <= start->revision : audit_number(event, "time_ms") <= start->time_ms)
+    const struct restored_state *previous_link = since->match.link;
+    const bool is_missing = lineage_match_record(&since->match, record, event);
+    if (since->match.link != previous_link)
+        forget_changes(since);
+    if (!is_missing)
         return;
     if (lock_is_of_leaver(slice_str(audit_text(event, "lock.name"))))
         return; /* This event needs no handling, because it results from the leaver's other events. */
@@ -204,11 +191,12 @@ static void on_record(void *arg, const struct lapse_audit_record *record, const 
 }
 
 /* The export must continue the backup's history without a gap. With --keys, a node must have signed it. */
-static lapse_result check_export(const struct since *since, const struct audit_proof *proof, struct lapse_error *error)
+static lapse_result check_export(const struct since *since, struct lapse_error *error)
 {
-    const struct audit_verdict *verdict = &proof->verdict;
-    uint64_t revision = since->status->epoch_start.revision;
-    if (strcmp(verdict->cluster, since->status->cluster) != 0 || since->other_history)
+    const struct audit_verdict *verdict = &since->proof.verdict;
+    const struct restored_state *link = since->match.link;
+    const uint64_t revision = link != NULL ? link->revision : since->status->epoch_start.revision;
+    if (strcmp(verdict->cluster, since->status->cluster) != 0 || (link == NULL && since->match.diverges))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the export belongs to another cluster, or to another history of this cluster");
     if (verdict->first > revision + 1 || verdict->last < revision)
@@ -216,7 +204,7 @@ static lapse_result check_export(const struct since *since, const struct audit_p
                           "the export contains records %" PRIu64 " to %" PRIu64 ", but the records after %" PRIu64
                           " are required; use an export that starts before that record and extends beyond it",
                           verdict->first, verdict->last, revision);
-    if (proof->with_keys && verdict->signed_to < verdict->last)
+    if (since->proof.with_keys && verdict->signed_to < verdict->last)
         return lapse_fail(error, LAPSE_DATA_LOSS,
                           "no signed head covers the export's last record (%" PRIu64
                           "), so the export may be forged; use another copy, or omit --keys if you trust this one",
@@ -428,19 +416,27 @@ static lapse_result find_certificate_expiries(struct cli *cli, struct since *sin
     return result;
 }
 
-/* Sets the lock, unless the target has a lock that lasts at least as long. Below feature level 4, a new lock would
- * replace that one. */
-static lapse_result set_lock(struct cli *cli, const struct lapse_lock *lock, struct lapse_error *error)
+/* Determines whether the target of `lock` has a lock that lasts at least as long. */
+static lapse_result find_covering_lock(struct cli *cli, const struct lapse_lock *lock, bool *is_covered,
+                                       struct lapse_error *error)
 {
     struct lapse_lock_list list;
-    struct lapse_change change;
     const lapse_result result = cli_find_lock(cli, lock->kind, lock->target, &list, error);
     if (!lapse_is_ok(result))
         return result;
-    const bool is_covered = list.n_locks > 0 && (list.locks[0].until_ms == 0 ||
-                                                 (lock->until_ms != 0 && list.locks[0].until_ms >= lock->until_ms));
+    *is_covered = list.n_locks > 0 &&
+                  (list.locks[0].until_ms == 0 || (lock->until_ms != 0 && list.locks[0].until_ms >= lock->until_ms));
     lapse_lock_list_free(&list);
-    if (is_covered)
+    return result;
+}
+
+/* Sets the lock, unless another lock covers it. Below feature level 4, a new lock would replace that one. */
+static lapse_result set_lock(struct cli *cli, const struct lapse_lock *lock, struct lapse_error *error)
+{
+    struct lapse_change change;
+    bool is_covered = false;
+    const lapse_result result = find_covering_lock(cli, lock, &is_covered, error);
+    if (!lapse_is_ok(result) || is_covered)
         return result;
     const struct lapse_lock_args args = {.lock = *lock, .wait = LAPSE_WAIT_COMMITTED};
     return release_change(lapse_lock(cli->client, &args, cli->timeout_ms, &change, error), &change);
@@ -460,15 +456,21 @@ static lapse_result lock_out(struct cli *cli, struct since *since, const char *s
 
 /* --- Repeating revocations and removals --------------------------------------------------------------------------- */
 
-static lapse_result lock_again(struct cli *cli, const json_t *was, struct lapse_error *error)
+/* Returns the lock of an event, whose strings it borrows. */
+static struct lapse_lock read_lock(const json_t *was)
 {
     const char *kind = audit_text(was, "kind");
-    const struct lapse_lock again = {.kind = strcmp(kind, "LOCK_SUBJECT") == 0    ? LAPSE_LOCK_SUBJECT
-                                             : strcmp(kind, "LOCK_RESOURCE") == 0 ? LAPSE_LOCK_RESOURCE
-                                                                                  : LAPSE_LOCK_POINT,
-                                     .target = audit_text(was, "target"),
-                                     .reason = audit_text(was, "reason"),
-                                     .until_ms = audit_number(was, "until_ms")};
+    return (struct lapse_lock){.kind = strcmp(kind, "LOCK_SUBJECT") == 0    ? LAPSE_LOCK_SUBJECT
+                                       : strcmp(kind, "LOCK_RESOURCE") == 0 ? LAPSE_LOCK_RESOURCE
+                                                                            : LAPSE_LOCK_POINT,
+                               .target = audit_text(was, "target"),
+                               .reason = audit_text(was, "reason"),
+                               .until_ms = audit_number(was, "until_ms")};
+}
+
+static lapse_result lock_again(struct cli *cli, const json_t *was, struct lapse_error *error)
+{
+    const struct lapse_lock again = read_lock(was);
     const struct lapse_offboard_args offboard = {
         .subject = again.target, .reason = again.reason, .wait = LAPSE_WAIT_COMMITTED};
     struct lapse_change change;
@@ -523,7 +525,7 @@ static lapse_result repeat_removals(struct cli *cli, struct since *since, struct
     return lapse_is_ok(result) ? compare_expiries(cli, since, true, error) : result;
 }
 
-/* --- Entry point -------------------------------------------------------------------------------------------------- */
+/* --- Reports ------------------------------------------------------------------------------------------------------ */
 
 /* Drops expired entries from the export, and compares the rest with the cluster. */
 static lapse_result compare_with_cluster(struct cli *cli, struct since *since, struct lapse_error *error)
@@ -559,10 +561,10 @@ static void print_names(FILE *out, const char *title, json_t *names)
     }
 }
 
-static void print_report(FILE *out, const struct since *since, const struct audit_verdict *verdict)
+static void print_report(FILE *out, const struct since *since)
 {
-    fprintf(out, "Changes after the backup, up to revision %" PRIu64 ":\n  grants revoked: %zu\n", verdict->last,
-            json_object_size(since->known[GRANTS]));
+    fprintf(out, "Changes after the backup, up to revision %" PRIu64 ":\n  grants revoked: %zu\n",
+            since->proof.verdict.last, json_object_size(since->known[GRANTS]));
     print_names(out, "locked:", since->known[LOCKS]);
     print_names(out, "logged out, so locked until the login's certificate expires:", since->known[LOGOUTS]);
     for (size_t i = 0; i < ARRAY_LEN(removals); i++)
@@ -572,76 +574,27 @@ static void print_report(FILE *out, const struct since *since, const struct audi
     print_names(out, "other changes, which you must reapply manually:", since->known[BY_HAND]);
 }
 
+/* --- Histories ---------------------------------------------------------------------------------------------------- */
+
 struct replay {
     struct cli *cli;
     const struct lapse_cluster_status *status;
     bool acts;
-    bool has_other_history; /* An archive was skipped because its hashes differ from the restored state's. */
-    bool has_original;      /* A source continues the restored state in the epoch of that state. */
-    size_t n_histories;     /* Number of sources that continue the restored state. */
-    size_t n_missing;       /* Number of changes that an operator must reapply. */
+    struct audit_source source;
+    struct lineage lineage;
+    bool is_lineage_complete; /* The cluster was open at the oldest state of the lineage. */
+    struct since *histories;  /* In the order of their epochs. */
+    size_t n_histories, capacity;
+    size_t n_missing; /* Number of changes that an operator must reapply. */
 };
 
-/* Returns why an archive of this cluster does not lead through the restored state. Returns NULL if it does, or if it
- * lacks the records that would show that. */
-static const char *explain_skip(const struct since *since, const struct audit_verdict *verdict)
+static void add_history(struct replay *replay, const char *path)
 {
-    if (since->is_linked || strcmp(verdict->cluster, since->status->cluster) != 0)
-        return NULL;
-    if (since->other_history)
-        return "belongs to another history of this cluster";
-    if (verdict->last < since->status->epoch_start.revision)
-        return "ends before the restored revision";
-    return since->epoch_revision == verdict->first ? "starts with the restore of a newer backup" : NULL;
-}
-
-/* Lists the changes of a skipped archive that are newer than the restored state, and counts them as missing. */
-static lapse_result report_skipped(struct replay *replay, struct since *since, const struct audit_verdict *verdict,
-                                   struct lapse_error *error)
-{
-    const lapse_result result = compare_with_cluster(replay->cli, since, error);
-    size_t n = since->status->live_grants > 0 ? json_object_size(since->known[GRANTS]) : 0;
-    for (size_t i = 0; i < KNOWN; i++)
-        if (i == LOCKS || i == LOGOUTS || i == LOST_ROLES || i == SHORTENED || i == BY_HAND || i >= REMOVED)
-            n += json_object_size(since->known[i]);
-    if (lapse_is_ok(result) && n > 0) {
-        fputs("You must reapply all of its changes manually.\n", stderr);
-        print_report(stderr, since, verdict);
-    }
-    replay->n_missing += n;
-    replay->has_other_history |= since->other_history;
-    return result;
-}
-
-/* Reports and reapplies the changes of one history. With `may_skip`, a history of this cluster that does not lead
- * through the restored state is reported instead of rejected. */
-static lapse_result replay_history(struct replay *replay, const struct audit_source *source, bool may_skip,
-                                   struct lapse_error *error)
-{
-    struct audit_proof proof;
-    struct since since = {.status = replay->status};
+    struct since since = {.status = replay->status, .path = path != NULL ? mem_strdup(path) : NULL};
     for (size_t i = 0; i < KNOWN; i++)
         since.known[i] = json_object();
-    lapse_result result = audit_source_read(source, on_record, &since, &proof, error);
-    const char *skip_reason = lapse_is_ok(result) && may_skip ? explain_skip(&since, &proof.verdict) : NULL;
-    if (skip_reason != NULL) {
-        fprintf(stderr, "The archive is skipped, because it %s.\n", skip_reason);
-        result = report_skipped(replay, &since, &proof.verdict, error);
-    } else if (lapse_is_ok(result)) {
-        result = check_export(&since, &proof, error);
-        if (lapse_is_ok(result))
-            result = compare_with_cluster(replay->cli, &since, error);
-        if (lapse_is_ok(result))
-            print_report(stderr, &since, &proof.verdict);
-        if (lapse_is_ok(result) && replay->acts)
-            result = repeat_removals(replay->cli, &since, error);
-        replay->n_histories++;
-        replay->has_original |= !since.is_abandoned;
-        replay->n_missing += json_object_size(since.known[BY_HAND]) + since.n_rejected;
-    }
-    for (size_t i = 0; i < KNOWN; i++)
-        json_decref(since.known[i]);
-    return result;
+    ARRAY_GROW(replay->histories, replay->n_histories, replay->capacity);
+    replay->histories[replay->n_histories++] = since;
 }
 
 static int is_epoch_archive(const struct dirent *entry)
@@ -649,31 +602,242 @@ static int is_epoch_archive(const struct dirent *entry)
     return fnmatch(AUDIT_ARCHIVE_EPOCH_PREFIX "[0-9]*", entry->d_name, 0) == 0;
 }
 
-/* Replays the exports as one history, or each former epoch if `source` is the directory of an audit backup. The newest
+/* Adds the exports as one history, or each former epoch if the source is the directory of an audit backup. The newest
  * epoch alone would not suffice, because it may be an abandoned restore of the same backup. */
-static lapse_result replay_source(struct replay *replay, const struct audit_source *source, struct lapse_error *error)
+static void list_histories(struct replay *replay)
 {
+    const struct audit_source *source = &replay->source;
     struct dirent **epochs = NULL;
     const int n = source->n_files == 1 ? scandir(source->files[0], &epochs, is_epoch_archive, versionsort) : 0;
-    lapse_result result = n > 0 ? lapse_ok() : replay_history(replay, source, false, error);
+    if (n <= 0)
+        add_history(replay, NULL);
     for (int i = 0; i < n; i++) {
-        char path[PATH_MAX + NAME_MAX + 1], *files[] = {path};
-        const struct audit_source archive = {.files = files, .n_files = 1, .keys = source->keys};
+        char path[PATH_MAX + NAME_MAX + 1];
         const uint64_t epoch = strtoull(epochs[i]->d_name + strlen(AUDIT_ARCHIVE_EPOCH_PREFIX), NULL, 10);
         (void)snprintf(path, sizeof path, "%s/%s", source->files[0], epochs[i]->d_name);
-        if (lapse_is_ok(result) && epoch != replay->status->epoch_start.epoch) {
-            fprintf(stderr, "Reading %s.\n", path);
-            result = replay_history(replay, &archive, true, error);
-        }
+        if (epoch != replay->status->epoch_start.epoch)
+            add_history(replay, path);
         free(epochs[i]);
     }
     free(epochs);
-    /* A wrong directory must not open the cluster without its locks. */
-    if (lapse_is_ok(result) && replay->has_other_history && replay->n_histories == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "the audit backup belongs to another history of this cluster; specify "
-                          "the correct directory, or omit --export if there is none");
+}
+
+static struct audit_source get_source(const struct replay *replay, struct since *since)
+{
+    return since->path == NULL
+               ? replay->source
+               : (struct audit_source){.files = &since->path, .n_files = 1, .keys = replay->source.keys};
+}
+
+static void reset_history(const struct replay *replay, struct since *since)
+{
+    since->match = (struct lineage_match){.lineage = &replay->lineage};
+    forget_changes(since);
+}
+
+/* Reads a history from the restored revision. If an epoch's archive has no link there, that revision means nothing in
+ * it, so the archive is searched by time instead. A damaged file then matters only if that search needs it. */
+static lapse_result read_history(const struct replay *replay, struct since *since, struct lapse_error *error)
+{
+    const struct audit_span span = {lineage_oldest(&replay->lineage)->time_ms, INT64_MAX};
+    struct audit_source source = get_source(replay, since);
+    reset_history(replay, since);
+    const lapse_result result = lineage_read(&replay->lineage, &source, on_record, since, &since->proof, error);
+    const bool has_read_span = lapse_is_ok(result) && since->match.first != 0 && since->match.first_ms <= span.from_ms;
+    if (since->path == NULL || since->match.link != NULL || has_read_span)
+        return result;
+    reset_history(replay, since);
+    source.span = &span;
+    return audit_source_read(&source, on_record, since, &since->proof, error);
+}
+
+/* Returns true if a history ends before `state`, and could have led to it. */
+static bool may_precede(const struct since *since, const struct restored_state *state)
+{
+    return since->proof.verdict.last < state->revision && since->proof.verdict.last_ms <= state->time_ms;
+}
+
+/* Returns the match that shows whether the cluster was open at the oldest state, or NULL. If no history reaches that
+ * state, the newest epoch that could have led to it is presumed to have done so. */
+static const struct lineage_match *find_origin(struct replay *replay)
+{
+    const struct restored_state *oldest = lineage_oldest(&replay->lineage);
+    for (int needs_link = 1; needs_link >= 0; needs_link--) {
+        for (size_t i = replay->n_histories; i-- > 0;) {
+            struct since *since = &replay->histories[i];
+            const struct audit_source source = get_source(replay, since);
+            if (needs_link ? since->match.link == NULL : !may_precede(since, oldest))
+                continue;
+            lineage_find_phase(&since->match, &source);
+            if (since->match.phase != EPOCH_PHASE_UNKNOWN)
+                return &since->match;
+            if (!needs_link || (since->match.link == oldest && !since->match.is_abandoned))
+                return NULL; /* This is the state's own epoch, so an older one proves nothing. */
+        }
+    }
+    return NULL;
+}
+
+/* Reads and verifies all histories. They are read again whenever they add an earlier restore to the lineage. */
+static lapse_result read_histories(struct replay *replay, struct lapse_error *error)
+{
+    for (;;) {
+        for (size_t i = 0; i < replay->n_histories; i++) {
+            const lapse_result result = read_history(replay, &replay->histories[i], error);
+            if (!lapse_is_ok(result))
+                return result;
+        }
+        const struct lineage_match *origin = find_origin(replay);
+        replay->is_lineage_complete = origin != NULL && origin->phase == EPOCH_PHASE_OPEN;
+        /* Exports form a single chain, so they cannot also contain the changes that the earlier restore has lost. */
+        if (origin == NULL || replay->is_lineage_complete || replay->histories[0].path == NULL)
+            return lapse_ok();
+        struct restored_state base = origin->base;
+        base.is_presumed = origin->link == NULL || lineage_oldest(&replay->lineage)->is_presumed;
+        lineage_append(&replay->lineage, base);
+    }
+}
+
+/* --- Entry point -------------------------------------------------------------------------------------------------- */
+
+/* Returns why the changes of an epoch's archive are not reapplied. Returns NULL if they are, or if the archive must be
+ * rejected. */
+static const char *explain_skip(const struct since *since)
+{
+    const struct audit_verdict *verdict = &since->proof.verdict;
+    const struct lineage_match *match = &since->match;
+    if (since->path == NULL || strcmp(verdict->cluster, since->status->cluster) != 0 ||
+        (match->link != NULL && !match->link->is_presumed))
+        return NULL;
+    if (match->diverges)
+        return "belongs to another history of this cluster";
+    if (verdict->last < since->status->epoch_start.revision)
+        return "ends before the restored revision";
+    return match->starts_with_restore ? "starts with the restore of a newer backup" : NULL;
+}
+
+/* Drops the locks that the cluster already has. A lock does not replace an offboarding, which also removes roles. */
+static lapse_result drop_covered_locks(struct cli *cli, struct since *since, struct lapse_error *error)
+{
+    const char *name;
+    json_t *value;
+    void *next;
+    lapse_result result = lapse_ok();
+    json_object_foreach_safe (since->known[LOCKS], next, name, value) {
+        const struct lapse_lock lock = read_lock(value);
+        bool is_covered = false;
+        if (lapse_is_ok(result) && !json_is_true(json_object_get(value, "offboarded")))
+            result = find_covering_lock(cli, &lock, &is_covered, error);
+        if (is_covered)
+            json_object_del(since->known[LOCKS], name);
+    }
     return result;
+}
+
+/* Lists the changes of a skipped archive that the restored state may lack, and counts them as missing. */
+static lapse_result report_skipped(struct replay *replay, struct since *since, struct lapse_error *error)
+{
+    lapse_result result = compare_with_cluster(replay->cli, since, error);
+    if (lapse_is_ok(result))
+        result = drop_covered_locks(replay->cli, since, error);
+    size_t n = since->status->live_grants > 0 ? json_object_size(since->known[GRANTS]) : 0;
+    for (size_t i = 0; i < KNOWN; i++)
+        if (i == LOCKS || i == LOGOUTS || i == LOST_ROLES || i == SHORTENED || i == BY_HAND || i >= REMOVED)
+            n += json_object_size(since->known[i]);
+    if (lapse_is_ok(result) && n > 0) {
+        fputs("You must reapply all of its changes manually.\n", stderr);
+        print_report(stderr, since);
+    }
+    replay->n_missing += n;
+    return result;
+}
+
+/* Reports the changes of one history, and reapplies them unless it is skipped. */
+static lapse_result replay_history(struct replay *replay, struct since *since, struct lapse_error *error)
+{
+    const char *skip_reason = explain_skip(since);
+    if (since->path != NULL)
+        fprintf(stderr, "Reading %s.\n", since->path);
+    if (skip_reason != NULL) {
+        fprintf(stderr, "The archive is skipped, because it %s.\n", skip_reason);
+        return report_skipped(replay, since, error);
+    }
+    lapse_result result = check_export(since, error);
+    if (lapse_is_ok(result))
+        result = compare_with_cluster(replay->cli, since, error);
+    if (lapse_is_ok(result))
+        print_report(stderr, since);
+    if (lapse_is_ok(result) && replay->acts)
+        result = repeat_removals(replay->cli, since, error);
+    replay->n_missing += json_object_size(since->known[BY_HAND]) + since->n_rejected;
+    return result;
+}
+
+/* Returns true if a history that is newer than history `i` could have led to the restored state. The numbers of two
+ * epochs that start in the same minute have no order, so their times count too. */
+static bool is_superseded(const struct replay *replay, size_t i)
+{
+    const struct since *all = replay->histories;
+    for (size_t k = 0; k < replay->n_histories; k++)
+        if (may_precede(&all[k], replay->lineage.states) &&
+            (k > i || all[k].proof.verdict.last_ms > all[i].proof.verdict.last_ms))
+            return true;
+    return false;
+}
+
+/* A wrong directory must not open the cluster without its locks. The correct directory has other histories too, if the
+ * cluster was restored before, and its newest archive may end before the backup. */
+static lapse_result check_directory(const struct replay *replay, struct lapse_error *error)
+{
+    bool is_wrong = false;
+    for (size_t i = 0; i < replay->n_histories; i++) {
+        if (explain_skip(&replay->histories[i]) == NULL)
+            return lapse_ok();
+        is_wrong |= replay->histories[i].match.diverges && !is_superseded(replay, i);
+    }
+    return is_wrong ? lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                                 "the audit backup belongs to another history of this cluster; specify "
+                                 "the correct directory, or omit --export if there is none")
+                    : lapse_ok();
+}
+
+static lapse_result replay_histories(struct replay *replay, struct lapse_error *error)
+{
+    list_histories(replay);
+    lapse_result result = read_histories(replay, error);
+    for (size_t i = 0; i < replay->n_histories && lapse_is_ok(result); i++)
+        result = replay_history(replay, &replay->histories[i], error);
+    return lapse_is_ok(result) ? check_directory(replay, error) : result;
+}
+
+/* Returns true if a history continues `state` in the epoch of that state. */
+static bool has_original(const struct replay *replay, const struct restored_state *state)
+{
+    for (size_t i = 0; i < replay->n_histories; i++)
+        if (replay->histories[i].match.link == state && !replay->histories[i].match.is_abandoned)
+            return true;
+    return false;
+}
+
+static void warn_of_lost_changes(const struct replay *replay)
+{
+    for (size_t i = replay->lineage.n; i-- > 0;) {
+        if (has_original(replay, &replay->lineage.states[i]))
+            continue;
+        fprintf(stderr,
+                "lapse: warning: any locks, offboardings, logouts, revocations and changes of roles or policies after "
+                "revision %" PRIu64 " are lost, so the affected users can obtain access again. Repeat those changes, "
+                "%s\n",
+                replay->lineage.states[i].revision,
+                cli_given(replay->cli, "export") ? "because the export lacks the original records after that revision"
+                                                 : "or specify an audit backup that contains them with --export DIR");
+        return;
+    }
+    if (!replay->is_lineage_complete)
+        fputs("lapse: warning: the backup is of a cluster that was restored before, and the export does not show that "
+              "it had been opened. If it was still closed, the changes since the earlier backup are lost, so the "
+              "affected users can obtain access again. Specify the whole audit backup, or repeat those changes\n",
+              stderr);
 }
 
 /* Fails if a change since the backup is still missing, because it may have restricted access. */
@@ -689,24 +853,34 @@ static lapse_result check_complete(const struct replay *replay, struct lapse_err
                       replay->n_missing);
 }
 
+static void free_replay(struct replay *replay)
+{
+    for (size_t i = 0; i < replay->n_histories; i++) {
+        for (size_t k = 0; k < KNOWN; k++)
+            json_decref(replay->histories[i].known[k]);
+        free(replay->histories[i].path);
+    }
+    free(replay->histories);
+    free(replay->lineage.states);
+    record_flags_free(&replay->source);
+}
+
 int restore_replay(struct cli *cli, const struct lapse_cluster_status *status, bool acts)
 {
+    const struct lapse_epoch_start *start = &status->epoch_start;
     struct lapse_error error;
-    struct audit_source source;
     struct replay replay = {.cli = cli, .status = status, .acts = acts};
-    lapse_result result = record_flags_parse(cli, &source, &error);
+    struct restored_state restored = {.revision = start->revision, .time_ms = start->time_ms};
+    if (start->hash.len == LAPSE_AUDIT_HASH_BYTES)
+        slice_to_hex(slice_of(start->hash.data, start->hash.len), restored.hash);
+    lineage_append(&replay.lineage, restored);
+    lapse_result result = record_flags_parse(cli, &replay.source, &error);
     if (lapse_is_ok(result) && cli_given(cli, "export"))
-        result = replay_source(&replay, &source, &error);
-    if (lapse_is_ok(result) && !replay.has_original)
-        fprintf(stderr,
-                "lapse: warning: any locks, offboardings, logouts, revocations and changes of roles or policies after "
-                "revision %" PRIu64 " are lost, so the affected users can obtain access again. Repeat those changes, "
-                "%s\n",
-                status->epoch_start.revision,
-                cli_given(cli, "export") ? "because the export lacks the original records after that revision"
-                                         : "or specify an audit backup that contains them with --export DIR");
+        result = replay_histories(&replay, &error);
+    if (lapse_is_ok(result))
+        warn_of_lost_changes(&replay);
     if (lapse_is_ok(result) && acts && !cli_given(cli, "accept-missing-changes"))
         result = check_complete(&replay, &error);
-    record_flags_free(&source);
+    free_replay(&replay);
     return lapse_is_ok(result) ? CLI_OK : cli_fail_records(&error);
 }

@@ -81,18 +81,26 @@ static lapse_result on_beginning(void *time_ms, const char *text, size_t len, st
     return result;
 }
 
-/* Returns the number of files that start at or before `time_ms`. An unreadable file counts as starting later, so that
- * its error is reported when it is read. */
+/* Returns the latest time at which file `i` can start. An unreadable file gets the time of the next readable one, so
+ * that it is read, and its error reported, whenever it may have records of the period. */
+static int64_t find_start_ms(const struct directory *directory, int i)
+{
+    int64_t start_ms = INT64_MAX;
+    for (; i < directory->n && start_ms == INT64_MAX; i++) {
+        char path[PATH_SIZE];
+        struct lapse_error enough;
+        (void)audit_file_read(path_of(directory, i, path), on_beginning, &start_ms, &enough).code;
+    }
+    return start_ms;
+}
+
+/* Returns the number of files that start at or before `time_ms`. */
 static int count_begun(const struct directory *directory, int64_t time_ms)
 {
     int low = 0, high = directory->n;
     while (low < high) {
         int middle = low + (high - low) / 2;
-        int64_t begins_ms = INT64_MAX;
-        char path[PATH_SIZE];
-        struct lapse_error enough;
-        (void)audit_file_read(path_of(directory, middle, path), on_beginning, &begins_ms, &enough).code;
-        if (begins_ms <= time_ms)
+        if (find_start_ms(directory, middle) <= time_ms)
             low = middle + 1;
         else
             high = middle;

@@ -168,8 +168,12 @@ class AuditBackup(unittest.TestCase):
         result = self.cluster.lapse("operator", *arguments, code=code)
         return result.stdout + result.stderr
 
-    def back_up_audit_log(self):
-        self.lapse("audit", "backup", self.audit)
+    def back_up_audit_log(self, *flags):
+        self.lapse("audit", "backup", self.audit, *flags)
+
+    def back_up_state(self):
+        self.backup.unlink()
+        self.lapse("cluster", "backup", self.backup)
 
     def restore(self):
         (node,) = self.cluster.nodes
@@ -212,8 +216,7 @@ class AuditBackup(unittest.TestCase):
 
     def test_outdated_backup_is_reported_and_a_damaged_one_is_rejected(self):
         self.cluster.request_active()
-        self.backup.unlink()
-        self.lapse("cluster", "backup", self.backup)
+        self.back_up_state()
         self.restore()
         file = self.audit / "epoch-1/latest.jsonl.gz"
         content = file.read_bytes()
@@ -283,12 +286,99 @@ class AuditBackup(unittest.TestCase):
         self.restore()
         self.open("--export", self.audit, *self.signed)
         self.lapse("unlock", f"subject:{principal('dev2')}")
-        self.backup.unlink()
-        self.lapse("cluster", "backup", self.backup)
+        self.back_up_state()
         self.lock_and_back_up("dev1")
         self.restore()
         self.assertIn("another history", self.open("--export", self.audit, *self.signed))
         self.assert_locked_users("dev1")
+
+    def add_records(self, n):
+        """Adds at least `n` records, which leave no change to reapply."""
+        for _ in range(n // 2):
+            self.cluster.request_active()
+
+    def lock_resource(self, name):
+        self.lapse("lock", "resource", f"old/{name}", "--reason", "test", "--until", "committed", "--yes")
+
+    def test_G10_backups_of_clusters_that_were_never_opened_keep_the_lock(self):
+        for i in range(2):
+            self.restore()
+            self.lock_resource(f"before-{i}")
+            self.back_up_state()
+            self.lock_resource(f"after-{i}")
+            self.back_up_audit_log("--records", 2)
+        self.restore()
+        first, *_, last = sorted(self.audit.glob("epoch-*"), key=lambda path: int(path.name.removeprefix("epoch-")))
+        moved = first.rename(self.cluster.dir / "moved")
+        for incomplete in self.audit, last:
+            self.assertIn(self.WARNING, self.lapse("cluster", "open", "--export", incomplete, code=10))
+        moved.rename(first)
+        self.assertNotIn("warning", self.open("--export", self.audit, *self.signed))
+        self.assert_locked_users("dev2")
+        self.assertLessEqual({"after-0", "after-1"}, set(re.findall(r"after-\d", self.lapse("locks"))))
+
+    def test_lock_is_reported_if_the_archive_of_a_closed_cluster_ends_before_its_backup(self):
+        self.restore()
+        self.back_up_audit_log()
+        self.lock_resource("orders")
+        self.back_up_state()
+        self.restore()
+        self.assert_rejected("locked: subject:user:dev2", "--export", self.audit)
+        self.lapse("lock", "subject", principal("dev2"), "--reason", "repeated", "--until", "committed")
+        self.open("--export", self.audit, *self.signed)
+        self.assert_locked_users("dev2")
+
+    def test_directory_with_a_longer_former_epoch_and_nothing_to_reapply_is_accepted(self):
+        self.add_records(30)
+        self.back_up_audit_log()
+        self.restore()
+        self.open("--export", self.audit, *self.signed)
+        self.back_up_audit_log()
+        self.add_records(2)
+        self.back_up_state()
+        self.restore()
+        self.assertRegex(self.open("--export", self.audit, *self.signed), f"(?s)another history.*{self.WARNING}")
+        self.assert_locked_users("dev2")
+
+    def test_damaged_file_matters_only_if_it_may_contain_a_missing_change(self):
+        self.add_records(50)
+        self.back_up_audit_log("--records", 4)
+        unneeded = sorted(self.audit.glob("epoch-1/0*.gz"))[:-1]
+        self.restore()
+        self.open("--export", self.audit, *self.signed)
+        self.add_records(8)
+        self.back_up_audit_log("--records", 4)
+        (archive,) = set(self.audit.glob("epoch-*")) - {self.audit / "epoch-1"}
+        unneeded += archive.glob("0*.gz")
+        self.add_records(2)
+        self.back_up_state()
+        self.add_records(8)
+        self.lapse("lock", "subject", principal("dev1"), "--reason", "test", "--until", "committed")
+        self.back_up_audit_log("--records", 4)
+        self.restore()
+        for file in unneeded:
+            file.write_bytes(file.read_bytes()[:20])
+        for file in sorted(archive.glob("0*.gz"))[-2:]:
+            content = file.read_bytes()
+            file.write_bytes(content[:20])
+            self.assert_rejected(file.name, "--export", self.audit)
+            file.write_bytes(content)
+        self.assertNotIn("warning", self.open("--export", self.audit, *self.signed))
+        self.assert_locked_users("dev1", "dev2")
+
+    def test_lock_at_a_lower_revision_of_another_history_is_found_by_its_time(self):
+        newer = self.cluster.dir / "newer.backup"
+        self.add_records(30)
+        self.lapse("cluster", "backup", newer)
+        self.back_up_audit_log()
+        self.restore()
+        self.lapse("lock", "subject", principal("dev1"), "--reason", "test", "--until", "committed")
+        for i in range(4):
+            self.lock_resource(i)
+        self.back_up_audit_log("--records", 2)
+        self.backup = newer
+        self.restore()
+        self.assert_rejected("locked: subject:user:dev1", "--export", self.audit)
 
     def test_export_without_signatures_is_rejected_if_keys_are_given(self):
         export, keys = self.cluster.dir / "unsigned.jsonl", ("--keys", self.audit / "epoch-1/keys")
