@@ -49,7 +49,7 @@ struct stream_handler {
      * - UNAVAILABLE: the peer closed it, or the network failed.
      * - UNAUTHENTICATED: the handshake failed, or the peer's certificate expired.
      * - DEADLINE_EXCEEDED: the peer stalled.
-     * - CANCELLED: a client disconnected without sending anything. */
+     * - CANCELLED: a client disconnected during the handshake, or presented no certificate. */
     void (*on_close)(struct stream *stream, const struct lapse_error *cause);
 };
 

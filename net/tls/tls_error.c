@@ -11,7 +11,7 @@ static const struct {
     enum lapse_code code;
     const char *text; /* The message, which follows the peer's address. */
 } reasons[] = {
-    {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, LAPSE_UNAUTHENTICATED, "presented no certificate"},
+    {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, LAPSE_CANCELLED, "presented no certificate"},
     {SSL_R_UNSUPPORTED_PROTOCOL, LAPSE_UNAUTHENTICATED, "does not support TLS 1.3"},
     {SSL_R_UNKNOWN_PROTOCOL, LAPSE_UNAUTHENTICATED, "does not support TLS 1.3"},
     {SSL_R_TLSV1_ALERT_PROTOCOL_VERSION, LAPSE_UNAUTHENTICATED, "does not support TLS 1.3"},

@@ -112,6 +112,9 @@ void tls_stream_abort(struct tls_stream *stream, enum lapse_code code, const cha
 {
     if (stream->state == TLS_CLOSED)
         return;
+    /* Health checks and certificate monitors disconnect during the handshake, with a FIN or a reset. */
+    if (code == LAPSE_UNAVAILABLE && stream->state == TLS_HANDSHAKE && SSL_is_server(stream->ssl))
+        code = LAPSE_CANCELLED;
     if (stream->close_reason.code == LAPSE_OK && stream->state < TLS_DRAINING && code != LAPSE_OK) {
         char message[LAPSE_ERROR_MESSAGE_SIZE];
         va_list args;
@@ -493,8 +496,6 @@ static void on_end_of_file(struct tls_stream *stream, int status)
         tls_loop_exhaust_budget(stream);
     if (status != UV_EOF)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s was lost: %s", address, uv_strerror(status));
-    else if (stream->state == TLS_HANDSHAKE && !stream->has_sent_data && SSL_is_server(stream->ssl))
-        tls_stream_abort(stream, LAPSE_CANCELLED, "%s closed the connection without sending data", address);
     else if (stream->state == TLS_HANDSHAKE)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s closed the connection during the TLS handshake", address);
     else

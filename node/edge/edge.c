@@ -264,7 +264,7 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *cau
         edge_slot_close(connection);
         admission_leave(edge->admission, connection->entry);
         metric_add(METRIC_CONNECTIONS, -1);
-    } else if (cause == NULL || cause->code != LAPSE_CANCELLED) { /* Clients cancel handshakes to measure latency. */
+    } else if (cause == NULL || cause->code != LAPSE_CANCELLED) { /* Monitors and latency probes do not count. */
         metric_add(METRIC_CONNECTIONS_REFUSED, 1);
         log_debug("connection failed", LOG_STR("error", cause != NULL ? cause->message : ""));
         /* The client receives only a TLS alert, and refers its user to this log. */

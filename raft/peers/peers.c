@@ -172,6 +172,8 @@ void peers_report_incoming(const struct peer_link *link, const struct lapse_erro
 {
     struct peers *peers = link->peers;
     uint64_t now = uv_now(peers->loop);
+    if (link->id == 0 && cause != NULL && cause->code == LAPSE_CANCELLED)
+        return; /* The client was a health check or a certificate monitor. */
     if (now - peers->refusal_window >= REFUSAL_WINDOW_MS) {
         peers->refusal_window = now;
         peers->refusals = 0;

@@ -55,7 +55,7 @@ Test(tls, a_closed_port_is_unavailable)
 Test(tls, a_client_without_a_certificate_is_refused)
 {
     listen_as("node", NULL);
-    refuse_client((struct raw){.alpn = ALPN}, LAPSE_UNAUTHENTICATED, "presented no certificate");
+    refuse_client((struct raw){.alpn = ALPN}, LAPSE_CANCELLED, "presented no certificate");
 }
 
 Test(tls, a_client_of_another_ca_is_refused)
