@@ -50,6 +50,7 @@ lapse_sources = files(
   'lapse/fleet.c',
   'lapse/monitor.c',
   'lapse/parts.c',
+  'lapse/leftover_points.c',
   'lapse/points.c',
   'lapse/points_host.c',
   'lapse/sidecar.c',

@@ -43,7 +43,8 @@ const char *cluster_revoker_name(const struct system *system, uint32_t i);
 #define CLUSTER_ACTION "connect"
 #define CLUSTER_RESOURCES "lapse-bench/" /* Prefix of the items' resources. */
 #define CLUSTER_QUIET_RESOURCE "lapse-bench-quiet"
-#define CLUSTER_LABEL "lapse-bench" /* Label key, whose value is the run's name. */
+#define CLUSTER_POINT_PREFIX "bench-" /* Prefix of the IDs of enforcement points, which are numbered from 1. */
+#define CLUSTER_LABEL "lapse-bench"   /* Label key, whose value is the run's name. */
 void cluster_item_subject(uint32_t item, char subject[CLUSTER_TEXT_SIZE]);
 void cluster_item_resource(uint32_t item, char resource[CLUSTER_TEXT_SIZE]);
 /* Gives each item that is created from now on its own resource, in one of `n` groups. */

@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "base/replace_file.h"
 #include "bench/lapse/cluster.h"
+#include "bench/lapse/leftover_points.h"
 #include "client/rpc.h"
 #include "net/pki/pki.h"
 #include "net/pki/pki_file.h"
@@ -276,6 +277,20 @@ static lapse_result remove_directory(const char *directory, struct lapse_error *
     return lapse_ok();
 }
 
+/* A failure is only a warning, because it must not prevent the removal of the roles and the keys. */
+static void deregister_points(struct lapse_client *client, const char *endpoints, const char *directory)
+{
+    const struct files files = files_of(directory, "proxy1");
+    const struct cluster_user enforcer = {
+        .options = {.endpoints = endpoints, .certificate = files.certificate, .key = files.key, .ca_file = files.ca}};
+    struct lapse_error error;
+    if (!lapse_is_ok(leftover_points_deregister(client, &enforcer, &error)))
+        fprintf(stderr,
+                "lapse-bench: warning: cannot deregister the enforcement points of earlier runs: %s. If the cluster "
+                "stays degraded, repeat setup and teardown\n",
+                error.message);
+}
+
 lapse_result credentials_tear_down(const char *endpoints, const char *directory, struct lapse_error *error)
 {
     principal principals[ARRAY_LEN(members)];
@@ -285,8 +300,10 @@ lapse_result credentials_tear_down(const char *endpoints, const char *directory,
         result = read_principals(directory, principals, error);
     if (lapse_is_ok(result))
         result = connect_as_operator(endpoints, directory, &client, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
+        deregister_points(client, endpoints, directory);
         result = set_roles(client, principals, false, error);
+    }
     if (lapse_is_ok(result))
         result = remove_policy(client, error);
     lapse_client_free(client);

@@ -9,8 +9,8 @@
  * passphrase of an encrypted CA key comes from $LAPSE_PASSPHRASE_FILE, or from the terminal. */
 lapse_result credentials_set_up(const char *endpoints, const char *pki, const char *directory,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes the roles, the policy and the directory. Fails with FAILED_PRECONDITION, before it changes anything, if the
- * directory has certificates that credentials_set_up() did not issue. */
+/* Removes the points of a killed run, the roles, the policy and the directory. Fails with FAILED_PRECONDITION, before
+ * it changes anything, if the directory has certificates that credentials_set_up() did not issue. */
 lapse_result credentials_tear_down(const char *endpoints, const char *directory,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -261,7 +261,7 @@ static lapse_result open_point(struct fleet *fleet, struct lapse_error *error)
     char id[32], scope[CLUSTER_TEXT_SIZE];
     struct cluster_user user;
     cluster_distant_user(fleet->system, "proxy1", fleet->options.is_distant ? i % CLUSTER_DISTANCES : 0, &user);
-    snprintf(id, sizeof id, "bench-%u", i + 1);
+    snprintf(id, sizeof id, CLUSTER_POINT_PREFIX "%u", i + 1);
     snprintf(scope, sizeof scope, CLUSTER_GROUP_FORMAT "*", i / CLUSTER_DISTANCES);
     const struct lapse_guard_options options = {.id = id,
                                                 .scope = (const char *const[]){scope},

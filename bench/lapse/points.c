@@ -75,7 +75,7 @@ static lapse_result point_open(struct client_thread *thread, const struct cluste
                                           .client = user->options};
     /* Use the default backoff, as real points do. Thousands of simultaneous retries would block each other. */
     options.client.backoff_max_ms = 0;
-    snprintf(id, sizeof id, "bench-%u", i + 1);
+    snprintf(id, sizeof id, CLUSTER_POINT_PREFIX "%u", i + 1);
     return guard_open_on(thread, &options, &callbacks, point, &point->guard, error);
 }
 

@@ -21,6 +21,7 @@ import pytest
 
 from tests.support import documents
 from tests.support.harness import BUILD, ROOT, Cluster, eventually, is_built, messages, postgres_programs, rounds, run
+from tests.support.point import Point
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]
 
@@ -359,6 +360,31 @@ class BenchTest(unittest.TestCase):
             flags = "--endpoints", endpoints, "--credentials", directory / "bench"
             self.bench("revocation", "--brief", *flags)
             self.bench("teardown", *flags)
+
+    def test_teardown_deregisters_the_points_of_a_killed_run_and_hides_no_other_loss(self):
+        with Cluster(nodes=1) as cluster, contextlib.ExitStack() as points:
+            (node,), directory = cluster.nodes, cluster.dir / "bench"
+            flags = "--endpoints", node.endpoint, "--credentials", directory
+            self.bench("setup", *flags, "--pki", cluster.pki.dir)
+            for suffix in "pem", "key":
+                shutil.copy(directory / f"proxy1.{suffix}", cluster.pki.dir / f"bench.{suffix}")
+            grant = cluster.request_active(resource="lapse-bench/used")
+            # The status names only nine of the lost points. The point without a revocation stays registered.
+            killed = [(f"bench-{i}", "used", "ALWAYS") for i in range(2, 13)] + [("bench-20", "idle", "ALWAYS")]
+            for name, resource, mode in *killed, ("bench-1", "used", "SESSIONS"), ("web", "used", "ALWAYS"):
+                point = Point(cluster, name, [f"lapse-bench/{resource}"], user="bench", lease_ms=2000, ends=mode)
+                points.enter_context(point)
+                point.pings = point.acknowledges = False
+            cluster.lapse("oncall", "revoke", grant.id, "--timeout", "2m", code=7)
+
+            def list_findings():
+                findings = cluster.status(node).findings
+                return {(each.name, each.culprit) for each in findings if each.category in ("point", "exposure")}
+
+            eventually("a point is silent", lambda: ("point_silent", "point bench-20") in list_findings())
+            self.assertIn("killed run (12)", self.bench("teardown", *flags).stdout)
+            others = {("point_lost", "point web"), ("point_lost", "point bench-1"), ("exposure_open", "point bench-1")}
+            eventually("only the other findings remain", lambda: list_findings() == others)
 
     def test_setup_adds_no_first_policy_and_teardown_spares_other_credentials(self):
         with Cluster() as cluster, tempfile.TemporaryDirectory() as temporary:
