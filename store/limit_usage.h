@@ -6,7 +6,7 @@
 #include "store/store.h"
 
 #define STORE_LIMITS 19
-/* The usage from which operators are warned. The alert LapseLimitNearlyReached has the same threshold. */
+/* The usage from which operators are warned. */
 #define STORE_LIMIT_WARNING_PERCENT 80
 
 struct store_limit {

@@ -9,13 +9,31 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
-      - {series: 'lapse_scim_last_operator_accounts{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_findings{instance="node1",kind="files_missing",severity="critical"}', values: 0x9 1x60}
+      - {series: 'lapse_ready{instance="node1"}', values: 1x70}
+      # The findings of a node without a quorum are stale.
+      - {series: 'lapse_findings{instance="node2",kind="role_expired",severity="critical"}', values: 1x70}
+      - {series: 'lapse_ready{instance="node2"}', values: 0x70}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseLastOperatorDisabled",alertstate="firing"})'
-        eval_time: 10m
-      - expr: 'count(ALERTS{alertname="LapseLastOperatorDisabled",alertstate="firing"})'
+      - expr: 'count(ALERTS{alertname="LapseCriticalFinding",alertstate="firing"})'
         eval_time: 11m
-        exp_samples: [{labels: '{}', value: 1}]
+      - expr: 'count by (kind) (ALERTS{alertname="LapseCriticalFinding",alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{kind="files_missing"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_findings{instance="node1",kind="two_voters",severity="warning"}', values: 0x9 1x60}
+      - {series: 'lapse_ready{instance="node1"}', values: 1x70}
+      # The findings of a node without a quorum are stale.
+      - {series: 'lapse_findings{instance="node2",kind="role_expired",severity="warning"}', values: 1x70}
+      - {series: 'lapse_ready{instance="node2"}', values: 0x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseWarningFinding",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count by (kind) (ALERTS{alertname="LapseWarningFinding",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{kind="two_voters"}', value: 1}]
 
   - interval: 1m
     input_series:
@@ -345,62 +363,12 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_disk_full_in_seconds{instance="node1"}', values: 604800x9 604799x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseDiskFillingUp",alertstate="firing"})'
-        eval_time: 39m
-      - expr: 'count(ALERTS{alertname="LapseDiskFillingUp",alertstate="firing"})'
-        eval_time: 40m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
       - {series: 'lapse_disk_low{instance="node1"}', values: 0x9 1x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseDiskLow",alertstate="firing"})'
         eval_time: 9m
       - expr: 'count(ALERTS{alertname="LapseDiskLow",alertstate="firing"})'
         eval_time: 10m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_disks_full{instance="node1"}', values: 0x9 1x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseDisksFull",alertstate="firing"})'
-        eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseDisksFull",alertstate="firing"})'
-        eval_time: 10m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_memory_pressure{instance="node1"}', values: 0x9 1x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseMemoryPressure",alertstate="firing"})'
-        eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseMemoryPressure",alertstate="firing"})'
-        eval_time: 10m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_cluster_time_unverified{instance="node1"}', values: 0x9 1x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseTimeUnverified",alertstate="firing"})'
-        eval_time: 10m
-      - expr: 'count(ALERTS{alertname="LapseTimeUnverified",alertstate="firing"})'
-        eval_time: 11m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_cluster_time_ahead_seconds{instance="node1"}', values: -5x9 -6x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseClusterTimeOffset",alertstate="firing"})'
-        eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseClusterTimeOffset",alertstate="firing"})'
-        eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
@@ -425,16 +393,6 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_node_certificates_remaining_seconds{instance="node1"}', values: 2592000x9 2591999x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseCertificateExpiring",alertstate="firing"})'
-        eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseCertificateExpiring",alertstate="firing"})'
-        eval_time: 15m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
       - {series: 'lapse_certificate_rejected{instance="web1"}', values: 0x9 1x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseCertificateRejected",alertstate="firing"})'
@@ -451,46 +409,6 @@ tests:
         eval_time: 14m
       - expr: 'count(ALERTS{alertname="LapsePointCertificateExpiring",alertstate="firing"})'
         eval_time: 15m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_ca_certificate_remaining_seconds{instance="node1"}', values: 2592000x9 2591999x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseCACertificateExpiring",alertstate="firing"})'
-        eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseCACertificateExpiring",alertstate="firing"})'
-        eval_time: 15m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_admin_roles_expiring{instance="node1"}', values: 0x9 1x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseRolesExpiring",alertstate="firing"})'
-        eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseRolesExpiring",alertstate="firing"})'
-        eval_time: 15m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_admin_roles_overdue{instance="node1"}', values: 0x9 1x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseLastOperatorExpired",alertstate="firing"})'
-        eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseLastOperatorExpired",alertstate="firing"})'
-        eval_time: 15m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_holds{instance="node1"}', values: 0x9 1x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseChangeHeld",alertstate="firing"})'
-        eval_time: 10m
-      - expr: 'count(ALERTS{alertname="LapseChangeHeld",alertstate="firing"})'
-        eval_time: 11m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
@@ -515,16 +433,6 @@ tests:
         eval_time: 60m
       - expr: 'count(ALERTS{alertname="LapseAuditBackupOld",alertstate="firing"})'
         eval_time: 61m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_audit_lost_records{instance="node1"}', values: 0x9 1x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseAuditLost",alertstate="firing"})'
-        eval_time: 10m
-      - expr: 'count(ALERTS{alertname="LapseAuditLost",alertstate="firing"})'
-        eval_time: 11m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
@@ -727,38 +635,6 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_admin_roles_expired{instance="node1"}', values: 0x9 1x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseRolesExpired",alertstate="firing"})'
-        eval_time: 14m
-      - expr: 'count(ALERTS{alertname="LapseRolesExpired",alertstate="firing"})'
-        eval_time: 15m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_limit_used{instance="node1",limit="locks"}', values: 79x9 80x60}
-      - {series: 'lapse_limit_max{instance="node1",limit="locks"}', values: 100x70}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseLimitNearlyReached",alertstate="firing"})'
-        eval_time: 14m
-      - expr: 'count by (limit) (ALERTS{alertname="LapseLimitNearlyReached",alertstate="firing"})'
-        eval_time: 15m
-        exp_samples: [{labels: '{limit="locks"}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_limit_used{instance="node1",limit="locks"}', values: 99x9 100x60}
-      - {series: 'lapse_limit_max{instance="node1",limit="locks"}', values: 100x70}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseLimitReached",alertstate="firing"})'
-        eval_time: 14m
-      - expr: 'count by (limit) (ALERTS{alertname="LapseLimitReached",alertstate="firing"})'
-        eval_time: 15m
-        exp_samples: [{labels: '{limit="locks"}', value: 1}]
-
-  - interval: 1m
-    input_series:
       - {series: 'lapse_certificate_remaining_seconds{instance="node1"}', values: 259200x9 259199x60}
       - {series: 'lapse_ca_certificate_remaining_seconds{instance="node1"}', values: 9000000x70}
     promql_expr_test:
@@ -776,7 +652,7 @@ tests:
       - alertname: LapseDiskLow
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {instance: node1, severity: warning}
+          - exp_labels: {instance: node1, severity: critical}
             exp_annotations:
               summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
               runbook_url: file:///usr/share/doc/lapse-doc/html/docs/operations/alerts.html#lapsedisklow
@@ -789,7 +665,7 @@ tests:
       - alertname: LapseDiskLow
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {instance: node1, severity: warning}
+          - exp_labels: {instance: node1, severity: critical}
             exp_annotations:
               summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
               runbook_url: https://docs.example.org/lapse/docs/operations/alerts.html#lapsedisklow
@@ -807,17 +683,17 @@ tests:
       - {series: 'lapse_member_degraded{instance="node3",member="3",condition="disk_slow"}', values: 1x30}
       - {series: 'lapse_member_degraded{instance="node3",member="1",condition="unresponsive"}', values: 1x30}
       - {series: 'lapse_no_policy{instance="node3"}', values: 1x30}
-      - {series: 'lapse_holds{instance="node2"}', values: 1x30}
+      - {series: 'lapse_findings{instance="node2",kind="change_held",severity="warning"}', values: 1x30}
     promql_expr_test:
       - expr: 'count by (alertname, member) (ALERTS{alertname!~"LapseNodeNotReady|LapseClusterMissing"})'
         eval_time: 15m
         exp_samples: [{labels: '{alertname="LapseNodeDegraded",member="3"}', value: 1}]
     alert_rule_test:
-      - alertname: LapseChangeHeld
+      - alertname: LapseWarningFinding
         eval_time: 25m
         exp_alerts:
-          - exp_labels: {severity: warning}
+          - exp_labels: {kind: change_held, severity: warning}
             exp_annotations:
-              summary: A change that would revoke the access of many users awaits an operator's confirmation. The users still have access.
+              summary: The cluster has the finding change_held. `lapse cluster status` shows the culprit and the remedy.
               description: Prometheus scrapes no leader with a quorum, so this is the view of another node.
-              runbook_url: file:///usr/share/doc/lapse-doc/html/docs/operations/alerts.html#lapsechangeheld
+              runbook_url: file:///usr/share/doc/lapse-doc/html/docs/operations/alerts.html#lapsewarningfinding

@@ -1,6 +1,6 @@
 # Alert rules for Lapse nodes and enforcement points (Prometheus 2.42 or later). prometheus.yml defines the scrape jobs.
 #
-# critical: unauthorized access is possible, all access is denied, or the audit log is unreliable. Respond immediately.
+# critical: harm, such as unauthorized or denied access, has occurred or is imminent. Respond immediately.
 # warning: the cluster works, but will degrade or fail if the condition persists. Respond the same day.
 #
 # `runbook_url` links to the remedy. Set the external label lapse_docs_url to the address of your copy of the
@@ -91,6 +91,26 @@ groups:
           summary: 'Node {{ $labels.member }} is degraded ({{ $labels.condition }}). The cluster may not tolerate a further failure.'
           description: &view '{{ if not (printf "instance:lapse_view:rank{cluster=%q} == 2" $labels.cluster | query) }}Prometheus scrapes no leader with a quorum, so this is the view of another node.{{ end }}'
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodedegraded'
+
+      # The next two alerts cover the findings of `lapse cluster status` that have no alert of their own. A node that is
+      # rebooting is unreachable, so that finding is left to the warning LapseNodeDown.
+      - alert: LapseCriticalFinding
+        expr: max by (cluster, kind) (lapse_findings{severity="critical",kind!~"no_quorum|node_unreachable|node_lease_lost|disk_low|audit_disputed|history_lost|point_cannot_serve|exposure_open|revocation_pending|probe_failed"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The cluster has the finding {{ $labels.kind }}. `lapse cluster status` shows the culprit and the remedy.'
+          description: *view
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecriticalfinding'
+
+      - alert: LapseWarningFinding
+        expr: max by (cluster, kind) (lapse_findings{severity="warning",kind!~"node_unreachable|node_degraded|link_down|audit_corrupt|certificate_rejected|point_lost|exposure_open|revocation_pending|probe_inconclusive|backup_old|audit_backup_old"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The cluster has the finding {{ $labels.kind }}. `lapse cluster status` shows the culprit and the remedy.'
+          description: *view
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsewarningfinding'
 
       - alert: LapseFrequentElections
         expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) >= 5
@@ -295,7 +315,7 @@ groups:
           summary: The scan for standing access at this database is incomplete or was not reported.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsestandingscanincomplete'
 
-  # Disk, memory and clocks
+  # Disks and clocks
   - name: lapse-machines
     rules:
       - alert: LapseStatementLogLowSpace
@@ -326,52 +346,12 @@ groups:
           summary: This node's disk is slow. Each write waits for the disks of a majority of nodes.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsediskslow'
 
-      - alert: LapseDiskFillingUp
-        expr: lapse_disk_full_in_seconds < 604800
-        for: 30m
-        labels: {severity: warning}
-        annotations:
-          summary: At the current growth rate, this node's disk will be full within a week.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsediskfillingup'
-
       - alert: LapseDiskLow
         expr: lapse_disk_low >= 1
-        labels: {severity: warning}
+        labels: {severity: critical}
         annotations:
           summary: This node's disk is nearly full. If most nodes are affected, the cluster rejects new grants.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsedisklow'
-
-      - alert: LapseDisksFull
-        expr: max by (cluster) (lapse_disks_full unless on (cluster, instance) instance:lapse_view:superseded) >= 1
-        labels: {severity: critical}
-        annotations:
-          summary: The disks of most nodes are nearly full, so the cluster rejects new grants.
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsedisksfull'
-
-      - alert: LapseMemoryPressure
-        expr: lapse_memory_pressure >= 1
-        labels: {severity: critical}
-        annotations:
-          summary: This node is low on memory, so the cluster rejects some or all new grants.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsememorypressure'
-
-      - alert: LapseTimeUnverified
-        expr: max by (cluster) (lapse_cluster_time_unverified unless on (cluster, instance) instance:lapse_view:superseded) >= 1
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: Cluster time is unverified. All access is denied until the clocks are corrected.
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsetimeunverified'
-
-      - alert: LapseClusterTimeOffset
-        expr: abs(lapse_cluster_time_ahead_seconds) > 5
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: Cluster time differs from this machine's clock by more than 5 seconds.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseclustertimeoffset'
 
       - alert: LapseClockSkew
         expr: increase(lapse_clock_faults_total[1h]) >= 1
@@ -390,14 +370,6 @@ groups:
   # Certificates, backups and pending operator actions
   - name: lapse-upkeep
     rules:
-      - alert: LapseCertificateExpiring
-        expr: min by (cluster) (lapse_node_certificates_remaining_seconds) < 2592000
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: A node certificate expires in less than 30 days.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecertificateexpiring'
-
       - alert: LapsePointCertificateExpiring
         expr: lapse_guard_certificate_remaining_seconds < 2592000
         for: 5m
@@ -422,50 +394,6 @@ groups:
           summary: This process has rejected its new certificate files. It may not work after a restart.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecertificaterejected'
 
-      - alert: LapseLastOperatorDisabled
-        expr: max by (cluster) (lapse_scim_last_operator_accounts unless on (cluster, instance) instance:lapse_view:superseded) > 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: The identity provider has disabled the last operator, who still has access.
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselastoperatordisabled'
-
-      - alert: LapseCACertificateExpiring
-        expr: min by (cluster) (lapse_ca_certificate_remaining_seconds) < 2592000
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: A CA certificate expires in less than 30 days. All certificates that it signed then become invalid.
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecacertificateexpiring'
-
-      - alert: LapseLimitNearlyReached
-        expr: 100 * max by (cluster, limit) (lapse_limit_used / lapse_limit_max unless on (cluster, instance) instance:lapse_view:superseded) >= 80
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: 'The cluster has used at least 80% of its limit of {{ $labels.limit }}.'
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselimitnearlyreached'
-
-      - alert: LapseLimitReached
-        expr: 100 * max by (cluster, limit) (lapse_limit_used / lapse_limit_max unless on (cluster, instance) instance:lapse_view:superseded) >= 100
-        for: 5m
-        labels: {severity: critical}
-        annotations:
-          summary: 'The cluster has reached its limit of {{ $labels.limit }}, and rejects further entries.'
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselimitreached'
-
-      - alert: LapseChangeHeld
-        expr: max by (cluster) (lapse_holds unless on (cluster, instance) instance:lapse_view:superseded) > 0
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: A change that would revoke the access of many users awaits an operator's confirmation. The users still have access.
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsechangeheld'
-
       - alert: LapseBackupOld
         expr: time() - max by (cluster) (lapse_last_backup_timestamp_seconds) > 90000
         for: 5m
@@ -483,9 +411,6 @@ groups:
           summary: No copy of the audit backup was confirmed to this node recently, so the node keeps all audit records.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditbackupold'
 
-  # Policies and admin roles
-  - name: lapse-admin-roles
-    rules:
       - alert: LapseNoPolicy
         expr: max by (cluster) (lapse_no_policy unless on (cluster, instance) instance:lapse_view:superseded) > 0
         for: 10m
@@ -494,33 +419,6 @@ groups:
           summary: No policy is in force, so a single approver can grant any access for up to 30 days.
           description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenopolicy'
-
-      - alert: LapseRolesExpiring
-        expr: max by (cluster) (lapse_admin_roles_expiring unless on (cluster, instance) instance:lapse_view:superseded) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: Approver, operator or auditor roles expire within 21 days unless they are certified.
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapserolesexpiring'
-
-      - alert: LapseRolesExpired
-        expr: max by (cluster) (lapse_admin_roles_expired unless on (cluster, instance) instance:lapse_view:superseded) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: Approver, operator or auditor roles have expired. `lapse cluster status` names the members.
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapserolesexpired'
-
-      - alert: LapseLastOperatorExpired
-        expr: max by (cluster) (lapse_admin_roles_overdue unless on (cluster, instance) instance:lapse_view:superseded) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: An operator's role has expired, and is retained only to prevent a lockout.
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapselastoperatorexpired'
 
   # Completeness and integrity of the audit log
   - name: lapse-audit
@@ -544,19 +442,10 @@ groups:
       # that the node finds in its audit database before the first scrape.
       - alert: LapseAuditCorrupt
         expr: lapse_audit_corrupt_total > 0
-        labels: {severity: critical}
+        labels: {severity: warning}
         annotations:
           summary: This node's audit database was modified or damaged.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditcorrupt'
-
-      - alert: LapseAuditLost
-        expr: max by (cluster) (lapse_audit_lost_records unless on (cluster, instance) instance:lapse_view:superseded) > 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: No node has some of the audit records, although they were not deleted on purpose.
-          description: *view
-          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseauditlost'
 
       - alert: LapseAuditDisputed
         expr: lapse_audit_disputes_total > 0

@@ -9,6 +9,7 @@
 #include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_lease.h"
+#include "node/shared/member_metrics.h"
 #include "proto/command/levels.h"
 #include "proto/grant/probe_report.h"
 #include "proto/policy/admin_roles.h"
@@ -22,7 +23,7 @@
 #define EXPIRY_WARNING_MS (30 * DAY_MS)
 /* A certificate that expires within this time is critical, because it could expire over a weekend. */
 #define EXPIRY_CRITICAL_MS (3 * DAY_MS)
-/* The next three thresholds are those of the alerts LapseBackupOld, LapseRevocationOpen and LapseClusterTimeOffset. */
+/* The next two thresholds are those of the alerts LapseBackupOld and LapseRevocationOpen. */
 #define BACKUP_OLD_MS (25 * HOUR_MS)
 #define REVOCATION_PENDING_MS 30000
 #define CLOCK_OFFSET_S 5
@@ -464,6 +465,29 @@ static void add_role(void *arg, const struct role_expiry *expiry, enum store_rol
                                                     : "");
 }
 
+/* --- Entry points ------------------------------------------------------------------------------------------------- */
+
+static void check_all(struct collector *collector)
+{
+    const struct diagnosis *diagnosis = collector->diagnosis;
+    diagnosis_add_findings(diagnosis, collector->findings);
+    check_cluster(collector);
+    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+        check_node(collector, &diagnosis->members[i]);
+    check_node_certificates(collector);
+    check_versions(collector);
+    check_backups(collector);
+    check_audit_backup(collector);
+    check_limits(collector);
+    check_exposures(collector);
+    check_revocations(collector);
+    check_points(collector);
+    check_probes(collector);
+    check_lifecycle(collector);
+    check_offline_certificates(collector);
+    store_visit_role_problems(collector->store, collector->time_ms, EXPIRY_WARNING_MS, add_role, collector);
+}
+
 void core_findings_collect(struct core_call *call, const struct diagnosis *diagnosis, struct findings *findings)
 {
     struct collector collector = {.core = call->core,
@@ -472,23 +496,32 @@ void core_findings_collect(struct core_call *call, const struct diagnosis *diagn
                                   .time_ms = max_i64(call->time_ms, store_time_ms(core_call_store(call))),
                                   .may_read_all = (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0,
                                   .findings = findings};
-    diagnosis_add_findings(diagnosis, findings);
-    check_cluster(&collector);
-    for (uint32_t i = 0; i < diagnosis->n_members; i++)
-        check_node(&collector, &diagnosis->members[i]);
-    check_node_certificates(&collector);
-    check_versions(&collector);
-    check_backups(&collector);
-    check_audit_backup(&collector);
-    check_limits(&collector);
-    check_exposures(&collector);
-    check_revocations(&collector);
-    check_points(&collector);
-    check_probes(&collector);
-    check_lifecycle(&collector);
-    check_offline_certificates(&collector);
-    store_visit_role_problems(collector.store, collector.time_ms, EXPIRY_WARNING_MS, add_role, &collector);
+    check_all(&collector);
     findings_merge(findings, &collector.restricted, collector.may_read_all);
     findings_free(&collector.restricted);
     findings_finish(findings);
+}
+
+void core_findings_set_gauges(struct core *core)
+{
+    const struct store *store = replica_store(core->replica);
+    struct diagnosis diagnosis;
+    struct findings findings = {0};
+    struct finding_metrics gauges = {0};
+    struct collector collector = {.core = core,
+                                  .store = store,
+                                  .diagnosis = &diagnosis,
+                                  .time_ms = max_i64(core_time_ms(core), store_time_ms(store)),
+                                  .findings = &findings};
+    _Static_assert(FINDING_KINDS * FINDING_SEVERITIES <= FINDING_METRICS_MAX, "all kinds fit");
+    core_health_diagnose(core, &diagnosis);
+    check_all(&collector);
+    findings_merge(&findings, &collector.restricted, true); /* The counts name no user and no point. */
+    for (int kind = 0; kind < FINDING_KINDS; kind++)
+        for (int severity = 0; severity < FINDING_SEVERITIES; severity++)
+            gauges.list[gauges.n++] = (struct finding_metric){finding_specs[kind].name, finding_severity_name(severity),
+                                                              findings.counts[kind][severity]};
+    member_metrics_set_findings(&gauges);
+    findings_free(&collector.restricted);
+    findings_free(&findings);
 }

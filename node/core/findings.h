@@ -4,8 +4,8 @@
  *   core_findings.c  disks, certificates, points, roles   --+--> struct findings --> StatusResponse.findings, .verdict
  *
  * `lapse cluster status`, `lapse cluster check` and the console display these findings, and do not evaluate the figures
- * themselves. Each kind of finding is one row in findings.c, and one in docs/operations/monitoring.md#findings.
- * The functions perform no I/O. */
+ * themselves. The alerts use their counts, in the metric lapse_findings. Each kind of finding is one row in findings.c,
+ * and one in docs/operations/monitoring.md#findings. The functions perform no I/O. */
 #ifndef LAPSE_NODE_CORE_FINDINGS_H
 #define LAPSE_NODE_CORE_FINDINGS_H
 

@@ -12,6 +12,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct member_metrics current[LIMIT_PEERS];
 static uint32_t n_current;
 static struct point_metrics unhealthy_points;
+static struct finding_metrics finding_counts;
 
 static const struct {
     const char *name, *help;
@@ -39,6 +40,26 @@ void member_metrics_set_points(const struct point_metrics *points)
     CHECK(pthread_mutex_lock(&lock) == 0);
     unhealthy_points = *points;
     CHECK(pthread_mutex_unlock(&lock) == 0);
+}
+
+void member_metrics_set_findings(const struct finding_metrics *findings)
+{
+    CHECK(pthread_mutex_lock(&lock) == 0);
+    finding_counts = *findings;
+    CHECK(pthread_mutex_unlock(&lock) == 0);
+}
+
+/* The caller must hold the lock. */
+static void write_findings(struct exposition *page)
+{
+    char labels[LABELS_SIZE];
+    exposition_metric(page, "lapse_findings", "gauge",
+                      "Number of findings in this node's status, except notices about stopped check-only points");
+    for (uint32_t i = 0; i < finding_counts.n; i++) {
+        const struct finding_metric *metric = &finding_counts.list[i];
+        (void)snprintf(labels, sizeof labels, "kind=\"%s\",severity=\"%s\"", metric->kind, metric->severity);
+        exposition_sample(page, "lapse_findings", labels, metric->count);
+    }
 }
 
 /* The caller must hold the lock. */
@@ -74,5 +95,6 @@ void member_metrics_write(struct exposition *page)
         exposition_sample(page, "lapse_member_degraded", labels, is_degraded);
     }
     write_points(page);
+    write_findings(page);
     CHECK(pthread_mutex_unlock(&lock) == 0);
 }

@@ -1,6 +1,6 @@
 /* The metrics with the label `member`, which describe each member as this node observes it (node/core/diagnosis.h),
- * and the metric that names unhealthy enforcement points (node/core/point_states.h). Any thread may call these
- * functions. */
+ * the metric that names unhealthy enforcement points (node/core/point_states.h), and the numbers of findings
+ * (node/core/findings.h). Any thread may call these functions. */
 #ifndef LAPSE_NODE_SHARED_MEMBER_METRICS_H
 #define LAPSE_NODE_SHARED_MEMBER_METRICS_H
 
@@ -32,6 +32,17 @@ struct point_metrics {
     uint32_t n;
 };
 
+#define FINDING_METRICS_MAX 192
+struct finding_metrics {
+    struct finding_metric {
+        const char *kind, *severity; /* Static strings. */
+        uint32_t count;
+    } list[FINDING_METRICS_MAX];
+    uint32_t n;
+};
+
+/* Replaces the numbers of findings. */
+void member_metrics_set_findings(const struct finding_metrics *findings);
 /* Replaces the list of unhealthy points. */
 void member_metrics_set_points(const struct point_metrics *points);
 /* Replaces the metrics of all members. `n` is at most LIMIT_PEERS. */

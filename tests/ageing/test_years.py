@@ -43,7 +43,6 @@ POLICY = {
 }
 # The operator's procedure for each alert and each finding. All other advice must clear without an action.
 PROCEDURES = {
-    "LapseCertificateExpiring": "renew_certificates",
     "LapsePointCertificateExpiring": "renew_certificates",
     "certificate_expiring": "renew_certificates",
     "role_expiring": "recertify_roles",

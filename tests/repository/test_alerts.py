@@ -1,5 +1,6 @@
 """Checks the alerts in dist/monitoring, their tests and their runbooks."""
 
+import json
 import pathlib
 import re
 import shutil
@@ -66,6 +67,60 @@ def test_the_tests_detect_a_changed_alert(alerts, field, step):
     pattern = THRESHOLD if field == "threshold" else WAIT
     changed = pattern.sub(lambda found: f"{found[1]}{int(found[2]) + step}", alerts)
     assert names - failing_tests(changed) == set()
+
+
+# The findings that the two general alerts leave to another alert.
+OWN_ALERTS = {
+    "critical": {
+        "audit_disputed": "LapseAuditDisputed",
+        "disk_low": "LapseDiskLow",
+        "exposure_open": "LapseExposureOpen",
+        "history_lost": "LapseHistoryLost",
+        "no_quorum": "LapseClusterDown",
+        "node_lease_lost": "LapseNodeLeaseLost",
+        "node_unreachable": "LapseNodeDown",
+        "point_cannot_serve": "LapsePointCannotServe",
+        "probe_failed": "LapseAccessAfterRevocation",
+        "revocation_pending": "LapseRevocationOpen",
+    },
+    "warning": {
+        "audit_backup_old": "LapseAuditBackupOld",
+        "audit_corrupt": "LapseAuditCorrupt",
+        "backup_old": "LapseBackupOld",
+        "certificate_rejected": "LapseCertificateRejected",
+        "exposure_open": "LapseExposureOpen",
+        "link_down": "LapsePeerUnreachable",
+        "node_degraded": "LapseNodeDegraded",
+        "node_unreachable": "LapseNodeDown",
+        "point_lost": "LapsePointSilent",
+        "probe_inconclusive": "LapseProbeInconclusive",
+        "revocation_pending": "LapseRevocationOpen",
+    },
+}
+# A reboot must not page an operator. An exposure or a pending revocation must do so if it lasts, even after a restore.
+OTHER_SEVERITY = {("node_unreachable", "critical"), ("exposure_open", "warning"), ("revocation_pending", "warning")}
+
+
+def test_every_warning_and_critical_finding_raises_an_alert_of_its_severity(alerts, tmp_path):
+    kinds = set(re.findall(r'\[FINDING_\w+\] = \{"(\w+)"', (ROOT / "node/core/findings.c").read_text()))
+    severities = dict(re.findall(r"- alert: (\w+)\n.*?labels: \{severity: (\w+)", alerts, re.S))
+    for severity, own in OWN_ALERTS.items():
+        for kind, name in own.items():
+            assert kind in kinds and (severities[name] != severity) == ((kind, severity) in OTHER_SEVERITY), name
+
+    labels = '{{kind="{}",severity="{}"}}'.format
+    series = [f"lapse_findings{labels(kind, severity)}" for kind in kinds for severity in ("notice", *OWN_ALERTS)]
+    expected = [labels(kind, severity) for severity, own in OWN_ALERTS.items() for kind in kinds - own.keys()]
+    query = {
+        "expr": 'count by (kind, severity) (ALERTS{alertstate="firing",kind!=""})',
+        "eval_time": "5m",
+        "exp_samples": [{"labels": each, "value": 1} for each in expected],
+    }
+    inputs = [{"series": each, "values": "1x5"} for each in ("lapse_ready", *series)]
+    test = {"interval": "1m", "input_series": inputs, "promql_expr_test": [query]}
+    (tmp_path / TESTS).write_text(json.dumps({"rule_files": [str(MONITORING / ALERTS)], "tests": [test]}))
+    done = promtool("test", "rules", tmp_path / TESTS)
+    assert done.returncode == 0, done.stdout
 
 
 def anchors(document):

@@ -53,6 +53,8 @@ class Health(unittest.TestCase):
         self.assertIn(("point_silent", "point web"), self.failures())
         self.assertEqual(cluster.nodes[0].metric('lapse_point_unhealthy{point="web",condition="silent"}'), 1)
         self.assertEqual(cluster.nodes[2].metric("lapse_points_silent"), 1)
+        silent = 'lapse_findings{kind="point_silent",severity="critical"}'
+        eventually("the finding is counted", lambda: all(node.metric(silent) == 1 for node in cluster.nodes))
         for_requester = cluster.output("dev1", "cluster", "status")
         self.assertNotIn("web", for_requester)
         self.assertRegex(for_requester, r"\ndegraded: .*only operators and auditors may read")
@@ -60,6 +62,7 @@ class Health(unittest.TestCase):
         agent.process.send_signal(signal.SIGCONT)
         self.wait_for_point("web", state="connected", can_serve=True)
         self.wait_for_finding("point_silent", "point web", False)
+        eventually("the count is reset", lambda: all(node.metric(silent) == 0 for node in cluster.nodes))
 
     def test_a_point_reports_that_it_cannot_serve_without_a_write(self):
         cluster = self.cluster = self.enterContext(Cluster(nodes=3, settings=LONG_LEASES))

@@ -1,7 +1,8 @@
 """A real Prometheus scrapes a real cluster with an agent, a proxy, a gateway and a prober.
 
-Every dashboard query has a result, and so has every alert's query without its threshold. Killing a node raises an
-alert. An exposure appears in the gauge of every node and raises its alert, and an attestation clears both."""
+Every dashboard query has a result, and so has every alert's query without its threshold. Killing a node raises a
+warning, and so does removing it. An exposure appears in the gauge of every node and raises its alert, and an
+attestation clears both."""
 
 import contextlib
 import json
@@ -183,6 +184,12 @@ def check_on_cluster(queries):
         check_exposure_alert(cluster, prometheus)
         cluster.nodes[2].kill()
         eventually("Prometheus raises the alert", lambda: prometheus.query('ALERTS{alertname="LapseNodeDown"}'))
+        unreachable = 'count(lapse_findings{kind="node_unreachable",severity="critical"} == 1)'
+        eventually("both nodes report the finding", lambda: prometheus.number(unreachable) == 2)
+        prometheus.wait_scraped(6, times=2)
+        eventually("no critical alert is active", lambda: not prometheus.query('ALERTS{severity="critical"}'))
+        cluster.output("operator", "cluster", "remove-node", 3)
+        eventually("two voters raise an alert", lambda: prometheus.query('ALERTS{kind="two_voters"}'))
     return empty
 
 

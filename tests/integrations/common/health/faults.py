@@ -233,8 +233,13 @@ def remove_command(deployment):
 # --- The table --------------------------------------------------------------------------------------------------------
 
 
+def general_alert(kind, severity="Critical"):
+    return f"Lapse{severity}Finding", {"kind": kind}
+
+
 def frozen(kind, point):
     alerts = ("LapsePointSilent", {"point": point}), ("LapsePointDown", {"instance": point})
+    alerts += (general_alert("point_silent"),)
     return Fault(f"frozen-{kind}", (freeze_point, point), rf"point {point} (has been|is) silent", alerts=alerts)
 
 
@@ -246,7 +251,7 @@ def cannot_serve(name, injector, point, reason):
 
 def expired_role(name, member, role):
     finding = rf"{role} role of {member} expired"
-    return Fault(name, (expire_role, member, role), finding, alerts=(("LapseRolesExpired",),))
+    return Fault(name, (expire_role, member, role), finding, alerts=(general_alert("role_expired"),))
 
 
 ALL_POINTS = "web", "host", "orders", "billing", "tickets", "files"
@@ -304,13 +309,13 @@ FAULTS = [
         "one-disk-full",
         (fill_node_disks, 3),
         "disk of node 3 is nearly full",
-        alerts=(("LapseDiskLow", {"instance": "node3"}),),
+        alerts=(("LapseDiskLow", {"instance": "node3", "severity": "critical"}),),
     ),
     Fault(
         "all-disks-full",
         (fill_node_disks, 1, 2, 3),
         "new grants are refused until most nodes have free disk space",
-        alerts=(("LapseDisksFull",),),
+        alerts=(general_alert("disks_full"),),
     ),
     Fault(
         "certificates-expiring",
@@ -325,20 +330,20 @@ FAULTS = [
         (add_campaigns, 205),
         "205 of 256 campaigns",
         severity="warning",
-        alerts=(("LapseLimitNearlyReached", {"limit": "campaigns"}),),
+        alerts=(general_alert("limit_used", "Warning"),),
     ),
     Fault(
         "one-clock-wrong",
         (set_clocks, [2], "+60s"),
         "clock of node 2 differs from cluster time",
         severity="warning",
-        alerts=(("LapseClusterTimeOffset", {"instance": "node2"}),),
+        alerts=(general_alert("clock_offset", "Warning"),),
     ),
     Fault(
         "all-clocks-wrong",
         (set_clocks, [1, 2, 3], "-1d", True),
         "cluster time is unverified",
-        alerts=(("LapseTimeUnverified",),),
+        alerts=(general_alert("time_unverified"),),
         unready=ALL_POINTS,
     ),
 ]
