@@ -2,8 +2,8 @@
  *
  * A member is silent if it has not responded to a frame, although a majority has responded to another frame that was
  * sent one timeout later. The rule does not use the leader's current time, so a leader that is paused or partitioned
- * marks no further member as silent. Each frame of the leader carries the set of silent members. No guarantee depends
- * on that set. */
+ * marks no further member as silent. Each frame of the leader carries the set of silent members. Safety does not
+ * depend on that set. */
 #include "raft/replica/replica_internal.h"
 
 /* A member counts as unresponsive after the configured election timeout divided by this number, plus two round trips to

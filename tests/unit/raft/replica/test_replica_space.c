@@ -107,12 +107,16 @@ Test(replica_space, a_full_disk_that_the_quorum_needs_accepts_only_revocations)
     fixture_kill(dead);
     run_full(fixture, 5000, full, NULL);
     expect_eq(answer_to(fixture, leader, 10).code, LAPSE_OK, "it may only be restarted");
+    char nodes[REPLICA_SPACE_SIZE];
+    expect_not(replica_short_of_space(full->replica, nodes, sizeof nodes));
     run_full(fixture, 10000, full, NULL);
     struct lapse_error refused = answer_to(fixture, leader, 11);
     expect_eq(refused.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_not_null(strstr(refused.message, "is not responding"), "%s", refused.message);
+    expect(replica_short_of_space(full->replica, nodes, sizeof nodes), "a follower must share the reserve too");
     fixture_start(dead);
     run_full(fixture, 1000, full, NULL);
+    expect_not(replica_short_of_space(full->replica, nodes, sizeof nodes));
     expect_eq(answer_to(fixture, leader, 12).code, LAPSE_OK);
     fixture_free(fixture);
 }
