@@ -27,6 +27,9 @@
 #define H2_OUTPUT_HIGH (256u * 1024)
 _Static_assert(H2_OUTPUT_HIGH >= LIMIT_STREAM_LOW_WATER, "output must resume with the stream's on_drain");
 
+/* Input of a connection that takes turns is processed in pieces of at most this size. */
+#define H2_INPUT_PIECE 512u
+
 /* Size of the HPACK table for sending. It is small because few header fields are used and each connection has its own
  * table. */
 #define H2_DEFLATE_TABLE 1024u
@@ -116,7 +119,12 @@ static bool carries_payload(uint8_t type, uint8_t flags, size_t length)
     return type == NGHTTP2_HEADERS || type == NGHTTP2_CONTINUATION;
 }
 
-/* Removes the bytes up to the end of the current frame from `bytes`, and charges a new frame to the budget. The frame
+static bool takes_turns(const struct h2 *h2)
+{
+    return h2->server && !h2->is_urgent && h2->stream->turns != NULL;
+}
+
+/* Removes the next piece of the current frame from `bytes`, and charges a new frame to the budget. The frame
  * headers are parsed here because nghttp2 silently skips some frames (unknown types, DATA on closed streams) that still
  * cost work. Returns false if the budget is exhausted. */
 static bool scan_frame(struct h2 *h2, struct slice *bytes)
@@ -137,7 +145,7 @@ static bool scan_frame(struct h2 *h2, struct slice *bytes)
             h2_count_frame(h2) != 0)
             return false;
     }
-    const size_t n = min_u64(bytes->len, h2->skip);
+    const size_t n = min_u64(min_u64(bytes->len, h2->skip), takes_turns(h2) ? H2_INPUT_PIECE : SIZE_MAX);
     *bytes = slice_of(bytes->data + n, bytes->len - n);
     h2->skip -= n;
     return true;
@@ -249,11 +257,6 @@ static void collect_output(struct h2 *h2)
     if (is_budget_spent(h2))
         h2_wake(h2);
     h2->output = NULL;
-}
-
-static bool takes_turns(const struct h2 *h2)
-{
-    return h2->server && !h2->is_urgent && h2->stream->turns != NULL;
 }
 
 static void report_progress(struct h2 *h2)
@@ -373,7 +376,7 @@ static void on_stream_open(struct stream *stream, const struct stream_peer *peer
     h2->role->on_open(h2);
 }
 
-/* Passes the bytes up to the end of the current frame to nghttp2, and removes them from `bytes`. */
+/* Passes the next piece of the current frame to nghttp2, and removes it from `bytes`. */
 static void receive_frame(struct h2 *h2, struct slice *bytes)
 {
     const uint8_t *start = bytes->data;
@@ -414,7 +417,8 @@ static void on_stream_data(struct stream *stream, struct slice bytes)
     h2->last_input_ms = h2_now(h2);
     while (bytes.len > 0 && h2->state == H2_OPEN) {
         receive_frame(h2, &bytes);
-        /* One TLS record can complete a hundred large requests, so a turn may end after any frame. */
+        /* One TLS record can complete a hundred large requests, and one frame can hold a thousand messages of a
+         * stream, so a turn may end after any piece. */
         if (bytes.len > 0 && takes_turns(h2) && defer_input(h2, bytes))
             break;
     }

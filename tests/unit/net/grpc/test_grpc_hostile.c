@@ -712,6 +712,31 @@ Test(grpc_hostile, G8_the_frames_of_one_read_and_their_responses_wait_for_turns)
     expect_not(turns_are_waiting(&turns), "a closed connection leaves no turn behind");
 }
 
+Test(grpc_hostile, G8_the_messages_of_one_frame_wait_for_turns)
+{
+    enum { MESSAGES = 3000 };
+    static const uint8_t empty_messages[MESSAGES * 5];
+    static struct turns turns;
+    begin_server(NULL);
+    send_preface();
+    raw_headers(&raw, END_HEADERS, 1, chat_fields);
+    run_loop_repeatedly();
+    turns_init(&turns);
+    grpc_connection_stream(connection)->turns = &turns;
+    grpc_connection_stream(connection)->turn_owner = 1;
+    turns_exhaust(&turns);
+    const uint64_t before = grpc_server_counters.messages_in;
+    raw_frame(&raw, F_DATA, END_STREAM, 1, empty_messages, sizeof empty_messages);
+    run_loop_repeatedly();
+    expect_lt(grpc_server_counters.messages_in - before, MESSAGES / 10);
+    while (raw.ends == 0) {
+        turns_serve(&turns);
+        run_loop();
+    }
+    expect_eq(grpc_server_counters.messages_in - before, MESSAGES);
+    end_server();
+}
+
 /* --- invalid responses from a server ------------------------------------------------------------------------------ */
 
 static struct grpc_channel *channel;
