@@ -32,6 +32,7 @@ void core_memory_open(struct core *core)
     struct core_memory *memory = &core->memory;
     memory_open(&memory->memory, "", core->config.memory_bytes);
     memory_measure(&memory->memory, &memory->use);
+    memory->headroom_bytes = memory_left(&memory->use);
     core->config.ring_bytes = at_most(core->config.ring_bytes, core_memory_part(core));
     core->config.snapshot_bytes = at_most(core->config.snapshot_bytes, core_memory_part(core));
     log_info("memory", LOG_U64("mib", memory->use.max / MIB), LOG_STR("bound", memory->use.bound));
@@ -42,16 +43,18 @@ static uint64_t reserve_of(const struct core *core)
     return at_most(core_memory_part(core), RESERVE_MAX);
 }
 
-static enum replica_memory classify_memory(const struct core *core, uint64_t store_bytes)
+uint64_t core_memory_headroom(const struct core *core)
+{
+    return core->memory.headroom_bytes;
+}
+
+static uint64_t measure_headroom(const struct core *core, uint64_t store_bytes)
 {
     const struct core_memory *memory = &core->memory;
-    uint64_t reserve = reserve_of(core);
     uint64_t process = memory_of_process(&memory->memory), used = heap_used(), left = memory_left(&memory->use);
     left -= process > memory->process ? at_most(process - memory->process, left) : 0;
     left += process > used ? process - used : 0; /* Freed memory that malloc can reuse. */
-    return left < store_bytes + reserve       ? REPLICA_MEMORY_SHORT
-           : left < store_bytes + 2 * reserve ? REPLICA_MEMORY_TIGHT
-                                              : REPLICA_MEMORY_ENOUGH;
+    return left - at_most(store_bytes + reserve_of(core), left);
 }
 
 /* Returns freed memory that malloc still holds to the system. */
@@ -103,7 +106,11 @@ void core_memory_update(struct core *core, uint64_t store_bytes, bool closely)
         metric_set(METRIC_MEMORY_MAX, (int64_t)memory->use.max);
         metric_set(METRIC_MEMORY_USED, (int64_t)memory->use.used);
     }
-    memory->state = classify_memory(core, store_bytes);
+    const uint64_t headroom = measure_headroom(core, store_bytes);
+    memory->headroom_bytes = headroom;
+    memory->state = headroom == 0                 ? REPLICA_MEMORY_SHORT
+                    : headroom < reserve_of(core) ? REPLICA_MEMORY_TIGHT
+                                                  : REPLICA_MEMORY_ENOUGH;
     metric_set(METRIC_MEMORY_PRESSURE, memory->state);
     replica_set_memory(core->replica, memory->state, memory->use.max);
     log_shortage(core);

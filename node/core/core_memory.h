@@ -23,6 +23,7 @@ struct core_memory {
     uint64_t short_node; /* The node whose memory shortage was last logged, or 0. */
     int64_t short_ms;    /* When a node was last short of memory. */
     int64_t trimmed_ms;
+    _Atomic(uint64_t) headroom_bytes;
 };
 
 /* Shrinks the queues that would take too much of a small node's memory. core_open calls it first. */
@@ -30,6 +31,8 @@ void core_memory_open(struct core *core);
 /* Returns the maximum size of each of the node's large queues and caches, which is an eighth of the node's memory
  * limit. */
 uint64_t core_memory_part(const struct core *core);
+/* Returns the number of bytes that the node can still allocate before all new access is refused. Any thread. */
+uint64_t core_memory_headroom(const struct core *core);
 /* Updates the memory state. Called every 100 ms, with `closely` set once a second. */
 void core_memory_update(struct core *core, uint64_t store_bytes, bool closely);
 

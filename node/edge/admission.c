@@ -67,6 +67,7 @@ struct admission_entry {
 
 struct admission {
     struct memory_pool memory;
+    _Atomic(uint64_t) headroom_bytes;
     _Atomic(int64_t) next_cleanup_ms;
     pthread_mutex_t lock; /* Protects all following members. */
     struct admission_limits limits;
@@ -77,6 +78,10 @@ struct admission {
 #define THOUSANDTHS 1000
 /* An unused entry is kept for at least this time after its last request, so that reconnecting refills no bucket. */
 #define CLEANUP_INTERVAL_MS 5000
+/* Approximate memory of an idle connection. Most of it belongs to OpenSSL, and is charged to no account. */
+#define IDLE_CONNECTION_BYTES (32u * 1024)
+/* Number of connections that a principal may open however little memory is free. */
+#define CONNECTIONS_MIN 64u
 
 static void lock_admission(struct admission *admission)
 {
@@ -95,6 +100,7 @@ struct admission *admission_new(const struct admission_limits *limits)
     admission->limits = *limits;
     admission->slot_pool.max = limits->connections_max;
     admission->memory.size = LIMIT_CLIENT_MEMORY_MIN;
+    admission->headroom_bytes = UINT64_MAX;
     return admission;
 }
 
@@ -155,6 +161,12 @@ static lapse_result check_slot(const struct admission *admission, const struct a
     if (entry->slot_pool >= 2 * count_free_slots(&admission->slot_pool, wanted))
         return share_reject(error, SHARE_CONNECTIONS, entry->principal,
                             "it has %u, and the remaining ones are reserved for other principals. Use another node",
+                            entry->slot_pool);
+    if (wanted == SLOT_OTHER &&
+        entry->slot_pool >= max_u64(admission->headroom_bytes / IDLE_CONNECTION_BYTES, CONNECTIONS_MIN))
+        return share_reject(error, SHARE_MEMORY, entry->principal,
+                            "its %u connections occupy as much memory as remains free. Reuse or close existing "
+                            "connections",
                             entry->slot_pool);
     return lapse_ok();
 }
@@ -283,10 +295,11 @@ static void free_unused_entries(struct admission *admission, int64_t now_ms)
     }
 }
 
-void admission_tick(struct admission *admission, uint64_t memory_bytes, int64_t now_ms)
+void admission_tick(struct admission *admission, uint64_t memory_bytes, uint64_t headroom_bytes, int64_t now_ms)
 {
-    admission->memory.size =
-        (int64_t)min_u64(max_u64(memory_bytes / 4, LIMIT_CLIENT_MEMORY_MIN), LIMIT_CLIENT_MEMORY_MAX);
+    const uint64_t pool_bytes = min_u64(memory_bytes / 4, headroom_bytes);
+    admission->headroom_bytes = headroom_bytes;
+    admission->memory.size = (int64_t)min_u64(max_u64(pool_bytes, LIMIT_CLIENT_MEMORY_MIN), LIMIT_CLIENT_MEMORY_MAX);
     int64_t due_ms = admission->next_cleanup_ms;
     if (now_ms < due_ms ||
         !atomic_compare_exchange_strong(&admission->next_cleanup_ms, &due_ms, now_ms + CLEANUP_INTERVAL_MS))

@@ -56,8 +56,8 @@ struct memory_account *admission_account(struct admission_entry *entry);
  * and streams must not depend on the other programs that use the same certificate. */
 lapse_result admission_check_memory(const struct admission_entry *entry, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Sizes the memory for clients from the node's `memory_bytes`, and frees unused entries. Call it periodically, with the
- * clock of admission_request. */
-void admission_tick(struct admission *admission, uint64_t memory_bytes, int64_t now_ms);
+/* Sizes the memory for clients from the node's `memory_bytes` and `headroom_bytes` (core_memory_headroom), and frees
+ * unused entries. Call it periodically, with the clock of admission_request. */
+void admission_tick(struct admission *admission, uint64_t memory_bytes, uint64_t headroom_bytes, int64_t now_ms);
 
 #endif

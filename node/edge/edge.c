@@ -12,6 +12,7 @@
 #include "base/log_queue.h"
 #include "base/random.h"
 #include "net/grpc/limits.h"
+#include "node/core/core_memory.h"
 #include "node/shared/call_metrics.h"
 #include "node/shared/metrics.h"
 #include "proto/api/health.h"
@@ -319,7 +320,7 @@ static void on_tick(uv_timer_t *timer)
     subscription_scheduler_tick(&edge->scheduler, now_ms);
     snapshot_slots_update(&edge->snapshot_slots, clock_boot_us());
     edge_slots_recheck(edge);
-    admission_tick(edge->admission, (uint64_t)metric_get(METRIC_MEMORY_MAX), now_ms);
+    admission_tick(edge->admission, (uint64_t)metric_get(METRIC_MEMORY_MAX), core_memory_headroom(edge->core), now_ms);
     edge_memory_recheck(edge);
     standby_tick(edge);
     close_logins_of_removed_signers(edge);

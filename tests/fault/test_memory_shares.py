@@ -1,7 +1,8 @@
 """Tests that the memory which a client occupies at a node is charged to its principal, wherever that memory is."""
 
+import contextlib
 import pathlib
-import resource
+import re
 import struct
 import unittest
 
@@ -9,6 +10,7 @@ import pytest
 
 from tests.fault import hostile as h
 from tests.fault.hostile import Cluster, Raw, eventually, frame, grpc, messages, principal
+from tests.support.floods import raise_descriptor_limit
 from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, refused
 from tests.support.point import Point
 
@@ -89,7 +91,7 @@ class MemoryShares(unittest.TestCase):
 
     @pytest.mark.long
     def test_G8_many_small_connections_leave_memory_for_other_principals(self):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        raise_descriptor_limit()
         headers = frame(h.HEADERS, h.END_HEADERS, 1, json_headers("POST", "/lapse.v1.Grants/List"))
         raws = [self.connect("dev2", window=0) for _ in range(4000)]
         for data in headers, frame(h.DATA, 0, 1, b" " * 8000):
@@ -111,3 +113,17 @@ class MemoryShares(unittest.TestCase):
                 eventually("a further point gets a lease", later.promised)
             self.assertIsNone(point.error)
             self.assertEqual(self.node.metric("lapse_point_registrations_total"), 2)
+
+
+@pytest.mark.long
+def test_G8_idle_connections_leave_memory_for_new_grants():
+    raise_descriptor_limit()
+    with Cluster(1, settings={"limits-memory-bytes": 24 * MIB}) as cluster, contextlib.ExitStack() as connections:
+        (node,) = cluster.nodes
+        while not node.metric(REJECTIONS):
+            for _ in range(20):
+                connections.callback(Raw(cluster, "dev2").close)
+            cluster.request_active()
+        named = eventually("the log names the user", lambda: re.search(r'"([^"]+)","resource":"memory"', node.log()))
+        locked = cluster.lapse("operator", "lock", "subject", named[1], "--reason", "flood")
+        assert f"{principal('dev2')} is locked" in locked.stdout

@@ -131,7 +131,7 @@ static struct memory_charge fill_memory(struct admission *admission, const char 
 Test(admission, G8_bounded_response_memory_per_principal_and_in_total)
 {
     struct admission *admission = admission_new(&limits);
-    admission_tick(admission, 1200 * MIB, 0);
+    admission_tick(admission, 1200 * MIB, UINT64_MAX, 0);
     struct memory_charge a = fill_memory(admission, "a"), b = fill_memory(admission, "b");
     expect_eq(a.bytes, 101 * MIB, "a third of a quarter");
     expect_eq(b.bytes, 67 * MIB, "a third of the rest");
@@ -140,10 +140,23 @@ Test(admission, G8_bounded_response_memory_per_principal_and_in_total)
     expect(memory_account_is_overdrawn(a.account), "a share shrinks when other principals need memory");
     expect_not(memory_account_is_overdrawn(b.account));
 
-    admission_tick(admission, 1200 * MIB, 60000);
+    admission_tick(admission, 1200 * MIB, UINT64_MAX, 60000);
     expect_eq(fill_memory(admission, "a").bytes, 0, "a disconnected client still holds its pending responses");
     memory_charge_set(&a, 0);
     expect_gt(fill_memory(admission, "a").bytes, 0, "released memory can be held again");
+    admission_free(admission);
+}
+
+Test(admission, G8_shares_shrink_with_the_memory_that_grants_leave_free)
+{
+    struct admission *admission = admission_new(&limits);
+    admission_tick(admission, 4000 * MIB, 120 * MIB, 0);
+    expect_eq(fill_memory(admission, "a").bytes, 41 * MIB, "a third of the headroom");
+    admission_tick(admission, 4000 * MIB, 4 * MIB, 0);
+    expect_eq(fill_slots(admission, "a", SLOT_OTHER, 200), 128);
+    admission_tick(admission, 4000 * MIB, 0, 0);
+    expect_eq(fill_slots(admission, "b", SLOT_OTHER, 200), 64);
+    expect_eq(fill_slots(admission, "fleet", SLOT_ENFORCER, 200), 200);
     admission_free(admission);
 }
 
@@ -172,14 +185,14 @@ Test(admission, G8_reconnecting_resets_neither_the_rate_nor_the_calls_in_flight)
     while (lapse_is_ok(admission_request(admission, entry, 60000, &error)))
         continue;
     admission_leave(admission, entry);
-    admission_tick(admission, 0, 60000);
+    admission_tick(admission, 0, UINT64_MAX, 60000);
     entry = admission_enter(admission, "p");
     expect_eq(admission_request(admission, entry, 60000, &error).code, LAPSE_RESOURCE_EXHAUSTED);
 
     while (lapse_is_ok(admission_begin(admission, entry, &error)))
         continue;
     admission_leave(admission, entry);
-    admission_tick(admission, 0, 120000);
+    admission_tick(admission, 0, UINT64_MAX, 120000);
     expect_eq(admission_begin(admission, admission_enter(admission, "p"), &error).code, LAPSE_RESOURCE_EXHAUSTED);
     admission_free(admission);
 }
