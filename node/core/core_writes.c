@@ -71,9 +71,41 @@ static bool check_disk_share(struct core_call *call)
 static void reserve_estimate(struct core_call *call, const struct command *command)
 {
     struct write_ticket *ticket = &call->write.ticket;
-    ticket->estimate_bytes =
+    ticket->estimate_bytes = ticket->event_bytes =
         max_u64(call->write.command.len, store_estimate_event_bytes(core_call_store(call), command));
     write_account_reserve(ticket->account, ticket->kind, ticket->estimate_bytes);
+}
+
+static void adjust_reservation(struct write_ticket *ticket)
+{
+    write_account_release(ticket->account, ticket->kind, ticket->estimate_bytes);
+    ticket->estimate_bytes = max_u64(ticket->event_bytes, ticket->account->rates[ticket->kind].time_bytes);
+    write_account_reserve(ticket->account, ticket->kind, ticket->estimate_bytes);
+}
+
+/* Proposes a write that has a reservation. The replica evaluates the command first, and each node will need as much
+ * time to apply it, outside any turn. A slow evaluation therefore enlarges the reservation. */
+static void propose_write(struct core_call *call)
+{
+    struct write_ticket *ticket = &call->write.ticket;
+    core_call_propose(call);
+    ticket->account->rates[ticket->kind].time_bytes =
+        write_shares_weigh_time(&call->core->writes.shares, ticket->kind, clock_boot_us() - call->write.begun_us);
+    adjust_reservation(ticket);
+}
+
+static void enqueue_call(struct core_call *call)
+{
+    const struct write_rate *rate = &call->write.ticket.account->rates[call->write.ticket.kind];
+    struct write_queue *queue;
+    HASH_FIND_PTR(call->core->writes.queues, &rate, queue);
+    if (queue == NULL) {
+        queue = mem_calloc(1, sizeof *queue);
+        queue->rate = rate;
+        TAILQ_INIT(&queue->calls);
+        HASH_ADD_PTR(call->core->writes.queues, rate, queue);
+    }
+    TAILQ_INSERT_TAIL(&queue->calls, call, write.ticket.in_queue);
 }
 
 void core_writes_submit(struct core_call *call)
@@ -102,18 +134,12 @@ void core_writes_submit(struct core_call *call)
         fail_call(call);
     } else if (queue == NULL && ready_us(call) <= ticket->queued_us) {
         reserve_estimate(call, &command);
-        core_call_propose(call);
+        propose_write(call);
     } else if (ticket->kind == WRITE_DELEGATED) {
         set_rate_error(call);
         fail_call(call);
     } else {
-        if (queue == NULL) {
-            queue = mem_calloc(1, sizeof *queue);
-            queue->rate = rate;
-            TAILQ_INIT(&queue->calls);
-            HASH_ADD_PTR(writes->queues, rate, queue);
-        }
-        TAILQ_INSERT_TAIL(&queue->calls, call, write.ticket.in_queue);
+        enqueue_call(call);
     }
 }
 
@@ -138,14 +164,30 @@ static bool check_waiting_call(struct core_call *call, int64_t now_us)
     return false;
 }
 
-static void resume_call(struct core_call *call)
+/* Runs in the call's turn. The writes that were resumed together with it may have enlarged their reservations. */
+static void propose_or_requeue(struct core_call *call)
 {
-    struct command command;
-    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
+    const struct write_ticket *ticket = &call->write.ticket;
+    write_account_release(ticket->account, ticket->kind, ticket->estimate_bytes);
+    if (ticket->kind == WRITE_ORDINARY && ready_us(call) == INT64_MAX && !call->core->closing) {
+        enqueue_call(call);
+        return;
+    }
+    write_account_reserve(ticket->account, ticket->kind, ticket->estimate_bytes);
     if (!call->open_ended)
         call->timeout_ms -= call->write.waited_ms;
+    propose_write(call);
+}
+
+/* Until its turn, the call is assumed to be as slow as the principal's previous write, so that few are requeued. */
+static void resume_call(struct core_call *call)
+{
+    struct write_ticket *ticket = &call->write.ticket;
+    struct command command;
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     reserve_estimate(call, &command);
-    core_call_take_turn(call, &call->core->turns, core_call_propose);
+    adjust_reservation(ticket);
+    core_call_take_turn(call, &call->core->turns, propose_or_requeue);
 }
 
 static void free_queue_if_empty(struct core_writes *writes, struct write_queue *queue)

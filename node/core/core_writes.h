@@ -21,7 +21,8 @@ struct core_call;
 struct write_ticket {
     struct write_account *account; /* NULL if the write is exempt or has an outcome. */
     enum write_kind kind;
-    uint64_t estimate_bytes;
+    uint64_t event_bytes;    /* The estimated size of its events. */
+    uint64_t estimate_bytes; /* Its reservation, which is larger if it is slow to evaluate. */
     int64_t queued_us;
     TAILQ_ENTRY(core_call) in_queue;
 };

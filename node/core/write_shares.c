@@ -14,6 +14,13 @@
 /* The part of a burst that one node may have in flight. Other nodes learn of a write only when they apply it, so each
  * of them can propose as much. The full rate is available while a commit takes at most this time. */
 #define IN_FLIGHT_NS (BURST_NS / 2)
+/* Total evaluation time of one principal's slow writes that a node may have in flight. The application of an entry
+ * cannot be interrupted, so this is far below the election timeout. */
+#define EVALUATION_IN_FLIGHT_US 16000
+/* Evaluation time from which a write is slow. */
+#define EVALUATION_US_MIN 100
+/* Maximum time that counts for one write, because a measurement includes any time without a CPU. */
+#define EVALUATION_US_MAX (EVALUATION_IN_FLIGHT_US / 4)
 /* Maximum debt. A node with a higher rate, or of an older release, would otherwise cause an unlimited debt. */
 #define DEBT_NS_MAX (30 * SECOND_NS)
 /* Approximate size of one enforcement point's receipt in the audit log. */
@@ -97,6 +104,14 @@ int64_t write_shares_ready_us(const struct write_shares *shares, const struct wr
     if (reserved_ns >= IN_FLIGHT_NS)
         return INT64_MAX;
     return (rate->paid_until_ns + reserved_ns + cost_ns(shares, kind, unit_bytes(kind)) - BURST_NS) / 1000;
+}
+
+uint64_t write_shares_weigh_time(const struct write_shares *shares, enum write_kind kind, int64_t duration_us)
+{
+    if (kind != WRITE_ORDINARY || duration_us < EVALUATION_US_MIN)
+        return 0;
+    const int64_t rate_ns = IN_FLIGHT_NS * min_i64(duration_us, EVALUATION_US_MAX) / EVALUATION_IN_FLIGHT_US;
+    return (uint64_t)(rate_ns / cost_ns(shares, kind, unit_bytes(kind))) * unit_bytes(kind);
 }
 
 void write_account_reserve(struct write_account *account, enum write_kind kind, uint64_t bytes)

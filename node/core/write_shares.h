@@ -40,6 +40,7 @@ void write_size_add_event(struct write_size *size, const struct store_event *eve
 struct write_rate {
     int64_t paid_until_ns;   /* The applied writes have consumed the rate up to this time. */
     uint64_t reserved_bytes; /* The estimates of the writes that this node has proposed and that have no outcome. */
+    uint64_t time_bytes;     /* Maintained by the caller: write_shares_weigh_time of the latest proposed write. */
 };
 
 struct write_account {
@@ -85,6 +86,9 @@ int64_t write_shares_ready_us(const struct write_shares *shares, const struct wr
 /* Returns false if the account has exhausted its share of the free space or, for WRITE_ENDING, of the reserve. */
 bool write_shares_has_disk_space(const struct write_shares *shares, const struct write_account *account,
                                  enum write_kind kind);
+/* Returns the least size to reserve for a write whose evaluation took `duration_us`. It is 0 for a fast write, and for
+ * every kind other than WRITE_ORDINARY, because a busy machine must neither delay a revocation nor deny a use. */
+uint64_t write_shares_weigh_time(const struct write_shares *shares, enum write_kind kind, int64_t duration_us);
 /* Reserves the estimated size of a proposed write. Release the same size when the write has an outcome. */
 void write_account_reserve(struct write_account *account, enum write_kind kind, uint64_t bytes);
 void write_account_release(struct write_account *account, enum write_kind kind, uint64_t bytes);

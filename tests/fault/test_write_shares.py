@@ -126,6 +126,21 @@ def test_G8_the_revocations_of_a_requester_are_paced_and_those_of_an_operator_ar
         assert [is_allowed(cluster, grant) for grant in (grants[0], grants[-1], bystander)] == [False, False, True]
 
 
+@pytest.mark.long
+def test_G8_requests_that_examine_many_grants_enter_the_log_a_few_at_a_time():
+    cluster = Regions(way_ms=50)
+    cluster.settings["limits-writes-per-second"] = 100_000
+    with approving(cluster):
+        for _ in range(7):
+            request_many(cluster, "dev2", 270, labels=[dict(key=f"key{n}", value="v") for n in range(16)])
+        limits = dict(concurrent=5000, requests=5000, resources=5000, window_ms=3_600_000)
+        rules = [dict(name="all", requesters=["user:*"], resources=["db/*"], automatic=True, limits=limits)]
+        cluster.call("operator", "Policies", "Apply", policy=dict(name="test", rules=rules))
+        calls = [start_call(cluster, "dev2", "Request", **terms("dev2")) for _ in range(100)]
+        assert not was_delayed(start_call(cluster, "dev1", "Request", **terms("dev1")))
+        assert sum(map(was_delayed, calls)) > 0
+
+
 @pytest.fixture
 def small_cluster():
     """A cluster whose only node has a disk of 64 MiB."""

@@ -106,6 +106,26 @@ Test(write_shares, a_write_that_exceeds_the_burst_is_proposed_alone_and_its_debt
     expect(is_ready("p", WRITE_ENDING));
 }
 
+static int count_in_flight(const char *principal, enum write_kind kind, int64_t evaluation_us)
+{
+    int n = 0;
+    for (; is_ready(principal, kind); n++)
+        write_account_reserve(get_account(principal), kind, write_shares_weigh_time(&shares, kind, evaluation_us));
+    return n;
+}
+
+Test(write_shares, G8_only_few_slow_writes_are_in_flight_at_any_rate)
+{
+    expect_eq(count_in_flight("fast", WRITE_ORDINARY, 50), 500);
+    expect_eq(count_in_flight("slow", WRITE_ORDINARY, 1600), 10);
+    expect_eq(count_in_flight("slow", WRITE_ENDING, 1600), 500);
+    expect_eq(count_in_flight("slow", WRITE_DELEGATED, 1600), 500);
+    expect_eq(count_in_flight("descheduled", WRITE_ORDINARY, SECOND_US), 4);
+    capacity.writes_per_second = 10000000;
+    update_shares();
+    expect_eq(count_in_flight("unlimited", WRITE_ORDINARY, 1600), 10);
+}
+
 Test(write_shares, a_backlog_of_old_entries_is_not_a_burst)
 {
     for (int64_t time_us = now_us - 60 * SECOND_US; time_us < now_us; time_us += 1000)
