@@ -167,7 +167,8 @@ const char *http1_header(struct MHD_Connection *connection, const char *name)
 
 bool http1_announces_body(struct MHD_Connection *connection)
 {
-    return http1_header(connection, MHD_HTTP_HEADER_CONTENT_LENGTH) != NULL ||
+    const char *length = http1_header(connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    return (length != NULL && strcmp(length, "0") != 0) ||
            http1_header(connection, MHD_HTTP_HEADER_TRANSFER_ENCODING) != NULL;
 }
 
