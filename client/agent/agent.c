@@ -328,7 +328,7 @@ static lapse_result start_listeners(struct agent *agent, struct lapse_error *err
             log_info("listening for local programs", LOG_STR("address", config->local));
     }
     if (lapse_is_ok(result) && config->ext_authz[0] != '\0') {
-        result = ext_authz_start(&agent->point.loop, config->ext_authz, &config->ext_authz_callers, decider,
+        result = ext_authz_start(&agent->point, config->ext_authz, &config->ext_authz_callers, &config->proxy, decider,
                                  agent->pool, &agent->ext_authz, error);
         if (lapse_is_ok(result))
             log_info("listening for ext_authz", LOG_STR("address", config->ext_authz),
@@ -391,6 +391,26 @@ static uint32_t report_unreachable_maps(const struct agent_maps *maps,
         n_faults++;
     }
     return n_faults;
+}
+
+/* Warns about each catch-all map after a path map. That order is safe if the proxy and the application match paths
+ * exactly, so it does not count as a fault. */
+static void report_catch_all_maps(const struct agent_maps *maps,
+                                  void (*each)(void *arg, const char *where, const char *fault), void *arg)
+{
+    for (uint32_t i = 0; i < maps->n; i++) {
+        const struct agent_map *earlier = agent_maps_find_bypassed(maps, i);
+        if (earlier == NULL)
+            continue;
+        char where[AGENT_MAP_NAME_SIZE + 4], warning[AGENT_MAP_NAME_SIZE + 300];
+        (void)snprintf(where, sizeof where, "map %s", maps->maps[i]->name);
+        (void)snprintf(warning, sizeof warning,
+                       "warning: this map also opens the paths of the earlier map %s if the proxy or the application "
+                       "ignores case or segment boundaries, as Caddy's routes do. Narrow this map's match.path, or "
+                       "give each application its own host",
+                       earlier->name);
+        each(arg, where, warning);
+    }
 }
 
 static void log_fault(void *arg, const char *where, const char *fault)
@@ -457,5 +477,6 @@ uint32_t agent_check(const struct agent_config *config, void (*each)(void *arg, 
 {
     static const char *const services[] = {"/etc/pam.d", "/usr/lib/pam.d", NULL};
     const uint32_t n_faults = report_unreachable_maps(&config->maps, each, arg);
+    report_catch_all_maps(&config->maps, each, arg);
     return n_faults + (config->local[0] == '\0' ? 0 : pam_services_check(services, each, arg));
 }

@@ -6,6 +6,9 @@
 #define LIMIT_AGENT_HEADERS 128u
 /* Maximum size of the body of a request to the agent. */
 #define LIMIT_AGENT_BODY (16u * 1024)
+/* Maximum size of a gRPC check from Envoy. It contains up to 60 KiB of headers by default, the request target a second
+ * time, and optionally the body. */
+#define LIMIT_AGENT_CHECK_BYTES (256u * 1024)
 /* Maximum number of parsed client certificates that the agent caches (about 400 bytes each). */
 #define LIMIT_AGENT_CERTIFICATES 4096u
 /* Maximum number of mappings in the agent's configuration. A mapping determines the grant that a request requires. */

@@ -492,6 +492,8 @@ void grpc_call_on_data(struct grpc_call *call, struct slice bytes)
                                      "compressed messages are not supported; disable compression");
             return;
         case GRPC_INBOX_TOO_LARGE:
+            if (call->method->on_oversized != NULL)
+                call->method->on_oversized(call);
             grpc_call_refuse_message(call, LAPSE_RESOURCE_EXHAUSTED,
                                      "the request message is larger than the server accepts; send a smaller request");
             return;

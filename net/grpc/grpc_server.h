@@ -36,6 +36,9 @@ struct grpc_method {
     const char *flag;
     /* Receives the echo of grpc_call_probe. The client can forge `token`. May be NULL. */
     void (*on_echo)(struct grpc_call *call, uint32_t token);
+    /* Reports a message above the size limit, which is discarded. Unless the callback finishes the call, the call fails
+     * with RESOURCE_EXHAUSTED. May be NULL. */
+    void (*on_oversized)(struct grpc_call *call);
 };
 
 struct grpc_server_limits {

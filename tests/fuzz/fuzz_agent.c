@@ -131,9 +131,13 @@ static void try_target(struct slice target, const char *method)
 
 static void try_ext_authz(struct slice message)
 {
+    static const struct agent_proxy proxy = {.headers = {.address = "X-Real-IP", .connection = "X-Client-Connection"}};
     struct agent_request request;
-    if (ext_authz_decode(message, &request))
-        (void)try_request(&request);
+    if (!ext_authz_decode(message, &request))
+        return;
+    (void)try_request(&request); /* Few inputs have both headers, so also map the request without them. */
+    agent_proxy_read_envoy_client(&proxy, &request);
+    (void)try_request(&request);
 }
 
 static void read_certificate(struct slice escaped)

@@ -189,7 +189,7 @@ static const struct setting rows[] = {
     {"connections", "allow-untracked", setting_switch, MEMBER(connections.allows_untracked), .fallback = "no",
      .help = "Whether to allow requests whose connection cannot be closed; each revocation then leaves an exposure"},
     {"ext_authz", "listen", LOCAL(ext_authz), .example = "#unix:/run/lapse-agent/ext_authz.sock",
-     .help = "Listen address for Envoy's ext_authz gRPC checks (untested)"},
+     .help = "Listen address for Envoy's ext_authz gRPC checks"},
     {"ext_authz", "uids", set_uids, MEMBER(ext_authz_callers), .fallback = SYSTEM_ACCOUNTS,
      .help = "User IDs that may send checks to the ext_authz TCP port, in the format of http.uids"},
     {"local", "listen", LOCAL(local), .example = "#unix:/run/lapse/local.sock",
@@ -274,11 +274,28 @@ static lapse_result check_proxy(const char *file, const struct agent_config *con
                           "%s: ext_authz.listen requires http.proxy = envoy or custom; remove it, or run a second "
                           "agent for Envoy",
                           file);
-    if (proxy->kind == AGENT_PROXY_ENVOY && config->ext_authz[0] == '\0')
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: http.proxy = envoy requires ext_authz.listen", file);
     if (proxy->kind == AGENT_PROXY_CUSTOM && (proxy->headers.uri[0] == '\0' || proxy->headers.method[0] == '\0'))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: http.proxy = custom requires http.uri-header and http.method-header", file);
+    return lapse_ok();
+}
+
+/* Rejects the settings that Envoy's gRPC checks would ignore. Call it before the profile supplies its defaults. */
+static lapse_result check_grpc_settings(const char *file, const struct agent_config *config, struct lapse_error *error)
+{
+    static const char *const keys[] = {"uri-header", "method-header", "host-header", "certificate-header",
+                                       "console-url"};
+    const bool serves_another_proxy = config->proxy.kind != AGENT_PROXY_ENVOY && config->http[0] != '\0';
+    if (config->ext_authz[0] == '\0' || serves_another_proxy)
+        return lapse_ok();
+    for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+        const char *value = (const char *)config + settings_find(settings(), "http", keys[i])->offset;
+        if (*value != '\0')
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                              "%s: http.%s does not apply to ext_authz.listen; use http.proxy = envoy without it, or "
+                              "let Envoy send its checks to http.listen instead",
+                              file, keys[i]);
+    }
     return lapse_ok();
 }
 
@@ -323,6 +340,8 @@ lapse_result agent_config_load(const char *file, struct agent_config *config, st
         {settings(), loaded}, {agent_map_settings, loaded, .prefix = "map ", .get = get_map, .last_counts = true}};
     settings_set_defaults(settings(), loaded);
     lapse_result result = settings_read(file, parts, ARRAY_LEN(parts), error);
+    if (lapse_is_ok(result))
+        result = check_grpc_settings(file, loaded, error);
     agent_proxy_apply_profile(&loaded->proxy);
     if (lapse_is_ok(result))
         result = point_config_finish(file, &loaded->point, error);

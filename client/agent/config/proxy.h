@@ -45,5 +45,9 @@ lapse_result agent_proxy_check_map(const struct agent_proxy *proxy, const struct
 /* Fills `request` with the description of the client's original request, from the trusted headers in
  * `request->headers`. */
 void agent_proxy_read_request(const struct agent_proxy *proxy, struct agent_request *request);
+/* Completes a request from Envoy's gRPC API with the client's address and connection, from the same headers as over
+ * HTTP. Sets `request->fault` if a header is missing. Envoy's own fields are unusable: they ignore X-Forwarded-For,
+ * and are not the socket's addresses after a PROXY header or a redirection. */
+void agent_proxy_read_envoy_client(const struct agent_proxy *proxy, struct agent_request *request);
 
 #endif

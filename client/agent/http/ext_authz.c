@@ -3,7 +3,8 @@
  *   call --> decoded --> decided ------------------------------------> response
  *                           \-- worker --> done list --> loop (async) ---'
  *
- * If a waiting call is closed before its worker finishes, the worker's result is discarded. */
+ * If a waiting call is closed before its worker finishes, the worker's result is discarded. The check
+ * keeps its slot in the pool until then, which bounds the memory of cancelled checks. */
 #include "client/agent/http/ext_authz.h"
 
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 
 #include "base/check.h"
 #include "client/limits.h"
+#include "client/point/point.h"
 #include "net/listen.h"
 #include "net/grpc/grpc_server.h"
 #include "net/peer_user.h"
@@ -18,6 +20,8 @@
 
 #define GRACE_MS 2000
 #define RESPONSE_MAX 4096
+/* A rate per second that no connection can reach. */
+#define UNLIMITED_RATE 100000000u
 
 struct connection {
     struct grpc_connection *grpc;
@@ -35,10 +39,12 @@ struct waiting {
 };
 
 struct ext_authz {
+    struct enforcement_point *point;
     const struct agent_callers *callers;
+    const struct agent_proxy *proxy;
     struct agent_decider *decider;
     struct worker_pool *pool;
-    struct grpc_method method;
+    struct grpc_method methods[2];
     struct tcp_listener *listener;
     LIST_HEAD(, connection) connections;
     uint32_t n_connections;
@@ -101,6 +107,7 @@ static void on_message(struct grpc_call *call, struct slice message)
         grpc_call_finish(call, LAPSE_INVALID_ARGUMENT, "the message is not a valid CheckRequest");
         return;
     }
+    agent_proxy_read_envoy_client(owner->proxy, &request);
     agent_decide(owner->decider, &request, &check, &response);
     if (response.waits) {
         struct waiting *waiting = mem_calloc(1, sizeof *waiting);
@@ -126,6 +133,31 @@ static void on_call_closed(struct grpc_call *call)
         waiting->call = NULL;
 }
 
+/* Sends a denial, because Envoy shows the client no reason for a failed call. */
+static void on_oversized(struct grpc_call *call)
+{
+    _Static_assert(LIMIT_AGENT_CHECK_BYTES == 256 * 1024, "the message states the limit");
+    const struct agent_request request = {
+        .fault =
+            "the check is larger than 256 KiB; remove with_request_body in Envoy, or lower max_request_headers_kb"};
+    struct ext_authz *owner = grpc_call_method(call)->data;
+    struct agent_check_request check;
+    struct agent_response response;
+    agent_decide(owner->decider, &request, &check, &response);
+    send_response(call, &response);
+}
+
+/* Reports the same state as /readyz. The listener has only one service, so the requested name is irrelevant. */
+static void on_health_check(struct grpc_call *call, struct slice message)
+{
+    /* HealthCheckResponse: status = 1. */
+    static const char serving[] = "\x08\x01", not_serving[] = "\x08\x02";
+    struct ext_authz *owner = grpc_call_method(call)->data;
+    char line[METRICS_READINESS_SIZE];
+    (void)message;
+    grpc_call_reply(call, slice_str(point_is_ready(owner->point, line) ? serving : not_serving));
+}
+
 /* --- Connections -------------------------------------------------------------------------------------------------- */
 
 static void on_connection_closed(struct grpc_connection *grpc, const struct lapse_error *cause)
@@ -138,8 +170,12 @@ static void on_connection_closed(struct grpc_connection *grpc, const struct laps
 }
 
 static const struct grpc_server_handler handler = {.on_close = on_connection_closed};
-/* The limits are high because clients are local, and a proxy sends all its requests over a few connections. */
-static const struct grpc_server_limits limits = {.streams_max = 1024, .frames_per_second = 100000};
+/* One connection carries the checks of all users, and Envoy resets a check whenever its client cancels the request. A
+ * rate limit would therefore let any client close the connection, and deny the other users. */
+static const struct grpc_server_limits limits = {.streams_max = 1024,
+                                                 .message_in_max = LIMIT_AGENT_CHECK_BYTES,
+                                                 .frames_per_second = UNLIMITED_RATE,
+                                                 .resets_per_second = UNLIMITED_RATE};
 
 /* Returns true if the caller is allowed. A rejected caller gets no response, but the rejection is logged. */
 static bool is_caller_allowed(struct ext_authz *owner, const struct stream *stream)
@@ -164,7 +200,8 @@ static bool on_accept(void *arg, struct stream *stream)
     connection->owner = owner;
     LIST_INSERT_HEAD(&owner->connections, connection, entry);
     owner->n_connections++;
-    connection->grpc = grpc_serve(owner->done.loop, stream, &owner->method, 1, &limits, &handler, connection);
+    connection->grpc =
+        grpc_serve(owner->done.loop, stream, owner->methods, ARRAY_LEN(owner->methods), &limits, &handler, connection);
     return true;
 }
 
@@ -177,21 +214,27 @@ static void on_async_closed(uv_handle_t *handle)
     free(owner);
 }
 
-lapse_result ext_authz_start(uv_loop_t *loop, const char *address, const struct agent_callers *callers,
-                             struct agent_decider *decider, struct worker_pool *pool, struct ext_authz **made,
-                             struct lapse_error *error)
+lapse_result ext_authz_start(struct enforcement_point *point, const char *address, const struct agent_callers *callers,
+                             const struct agent_proxy *proxy, struct agent_decider *decider, struct worker_pool *pool,
+                             struct ext_authz **made, struct lapse_error *error)
 {
     lapse_result result = listen_clear(address, error);
     if (!lapse_is_ok(result))
         return result;
     struct ext_authz *owner = mem_calloc(1, sizeof *owner);
+    uv_loop_t *loop = &point->loop;
+    owner->point = point;
     owner->callers = callers;
+    owner->proxy = proxy;
     owner->decider = decider;
     owner->pool = pool;
-    owner->method = (struct grpc_method){.path = "/envoy.service.auth.v3.Authorization/Check",
-                                         .on_message = on_message,
-                                         .on_close = on_call_closed,
-                                         .data = owner};
+    owner->methods[0] = (struct grpc_method){.path = "/envoy.service.auth.v3.Authorization/Check",
+                                             .on_message = on_message,
+                                             .on_close = on_call_closed,
+                                             .on_oversized = on_oversized,
+                                             .data = owner};
+    owner->methods[1] =
+        (struct grpc_method){.path = "/grpc.health.v1.Health/Check", .on_message = on_health_check, .data = owner};
     CHECK(uv_mutex_init(&owner->lock) == 0);
     CHECK(uv_async_init(loop, &owner->done, on_done) == 0);
     owner->done.data = owner;

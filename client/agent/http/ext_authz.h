@@ -1,5 +1,5 @@
 /* Serves Envoy's external authorization API, version 3: the gRPC method envoy.service.auth.v3.Authorization/Check,
- * without TLS, on a loopback port or a Unix socket. Use it only on the loop's thread. */
+ * without TLS, on a loopback port or a Unix socket. It also serves grpc.health.v1.Health/Check. Use it only on the loop's thread. */
 #ifndef LAPSE_CLIENT_AGENT_HTTP_EXT_AUTHZ_H
 #define LAPSE_CLIENT_AGENT_HTTP_EXT_AUTHZ_H
 
@@ -7,15 +7,17 @@
 
 #include "client/agent/http/decide.h"
 #include "client/agent/config/callers.h"
+#include "client/agent/config/proxy.h"
 #include "base/worker_pool.h"
 
+struct enforcement_point;
 struct ext_authz;
 
-/* Starts listening, and borrows all arguments. `callers` lists the users that may connect over TCP. Fails with
+/* Starts listening on the loop of `point`, and borrows all arguments. `callers` lists the users that may connect over TCP. Fails with
  * UNAVAILABLE. */
-lapse_result ext_authz_start(uv_loop_t *loop, const char *address, const struct agent_callers *callers,
-                             struct agent_decider *decider, struct worker_pool *pool, struct ext_authz **made,
-                             struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result ext_authz_start(struct enforcement_point *point, const char *address, const struct agent_callers *callers,
+                             const struct agent_proxy *proxy, struct agent_decider *decider, struct worker_pool *pool,
+                             struct ext_authz **made, struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t ext_authz_port(const struct ext_authz *ext_authz);
 /* Stops accepting connections, and closes open connections when their calls are complete. Accepts NULL. */
 void ext_authz_shutdown(struct ext_authz *ext_authz);
@@ -28,7 +30,7 @@ void ext_authz_free(struct ext_authz *ext_authz);
 /* --- Messages (ext_authz_message.c) ------------------------------------------------------------------------------- */
 /* The field numbers are published in envoy/service/auth/v3 and envoy/config/core/v3. */
 
-/* Fills `request` from a CheckRequest, and borrows from `message`. Skips unknown fields. Returns false if it is
+/* Fills `request` from a CheckRequest, except for the address and the connection, and borrows from `message`. Skips unknown fields. Returns false if it is
  * malformed. */
 bool ext_authz_decode(struct slice message, struct agent_request *request);
 /* Appends a CheckResponse. */

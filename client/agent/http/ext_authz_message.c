@@ -44,7 +44,7 @@ static void on_header_map(const struct wire_field *field, struct agent_request *
         *ok = parse_header(field->bytes, request);
 }
 
-/* AttributeContext.HttpRequest: method = 2, headers = 3, path = 4, host = 5, protocol = 10, header_map = 13. */
+/* AttributeContext.HttpRequest: method = 2, headers = 3, path = 4, host = 5, header_map = 13. */
 static void on_http(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 2)
@@ -55,8 +55,6 @@ static void on_http(const struct wire_field *field, struct agent_request *reques
         request->target = field->bytes;
     else if (field->number == 5)
         request->host = field->bytes;
-    else if (field->number == 10)
-        request->connection.protocol = field->bytes;
     else if (field->number == 13)
         *ok = each_field(field->bytes, on_header_map, request);
 }
@@ -68,56 +66,21 @@ static void on_request(const struct wire_field *field, struct agent_request *req
         *ok = each_field(field->bytes, on_http, request);
 }
 
-/* SocketAddress: address = 2, port_value = 3. */
-static bool parse_socket_address(struct slice message, struct agent_reported_endpoint *end)
-{
-    struct wire_reader reader = wire_reader(message);
-    struct wire_field field;
-    while (wire_next(&reader, &field)) {
-        if (field.type == WIRE_BYTES && field.number == 2)
-            end->address = field.bytes;
-        else if (field.type == WIRE_VARINT && field.number == 3)
-            end->port = field.value > UINT16_MAX ? 0 : (uint32_t)field.value;
-    }
-    return !reader.failed;
-}
-
-/* Address: socket_address = 1. */
-static bool parse_address(struct slice message, struct agent_reported_endpoint *end)
-{
-    struct wire_reader reader = wire_reader(message);
-    struct wire_field field;
-    bool ok = true;
-    while (ok && wire_next(&reader, &field))
-        if (field.type == WIRE_BYTES && field.number == 1)
-            ok = parse_socket_address(field.bytes, end);
-    return ok && !reader.failed;
-}
-
-/* AttributeContext.Peer: address = 1, principal = 4, certificate = 5. */
+/* AttributeContext.Peer: principal = 4, certificate = 5. */
 static void on_source(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
-    if (field->number == 1)
-        *ok = parse_address(field->bytes, &request->connection.client);
-    else if (field->number == 4)
+    (void)ok;
+    if (field->number == 4)
         request->principal = field->bytes;
     else if (field->number == 5)
         request->certificate = field->bytes;
 }
 
-static void on_destination(const struct wire_field *field, struct agent_request *request, bool *ok)
-{
-    if (field->number == 1)
-        *ok = parse_address(field->bytes, &request->connection.server);
-}
-
-/* AttributeContext: source = 1, destination = 2, request = 4. */
+/* AttributeContext: source = 1, request = 4. */
 static void on_attributes(const struct wire_field *field, struct agent_request *request, bool *ok)
 {
     if (field->number == 1)
         *ok = each_field(field->bytes, on_source, request);
-    else if (field->number == 2)
-        *ok = each_field(field->bytes, on_destination, request);
     else if (field->number == 4)
         *ok = each_field(field->bytes, on_request, request);
 }
@@ -135,11 +98,9 @@ bool ext_authz_decode(struct slice message, struct agent_request *request)
     request->fault = NULL;
     request->n_headers = 0;
     request->method = request->target = request->host = none;
-    request->principal = request->certificate = none;
+    request->address = request->principal = request->certificate = none;
     request->connection = (struct agent_reported_connection){.client.port = 0};
-    bool ok = each_field(message, on_check, request);
-    request->address = request->connection.client.address;
-    return ok;
+    return each_field(message, on_check, request);
 }
 
 /* --- CheckResponse ------------------------------------------------------------------------------------------------ */
@@ -205,6 +166,9 @@ lapse_result ext_authz_encode(const struct agent_response *response, struct buf 
         wire_end(&writer, permitted);
     } else {
         /* DeniedHttpResponse: status = 1 {code = 1}, headers = 2, body = 3. */
+        char body[REASON_MESSAGE_SIZE + AGENT_DETAIL_SIZE + 2];
+        (void)snprintf(body, sizeof body, "%s%s%s\n", response->message, response->detail[0] == '\0' ? "" : "\n",
+                       response->detail);
         size_t denied = wire_begin(&writer, 2);
         size_t http_status = wire_begin(&writer, 1);
         wire_put_uint(&writer, 1, response->status);
@@ -214,7 +178,7 @@ lapse_result ext_authz_encode(const struct agent_response *response, struct buf 
             put_header(&writer, 2, "www-authenticate", response->challenge);
         put_header(&writer, 2, "content-type", "text/plain; charset=utf-8");
         put_header(&writer, 2, "x-content-type-options", "nosniff");
-        wire_put_bytes(&writer, 3, slice_str(response->message));
+        wire_put_bytes(&writer, 3, slice_str(body));
         wire_end(&writer, denied);
     }
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();

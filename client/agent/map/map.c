@@ -76,6 +76,29 @@ const struct agent_map *agent_maps_find_covering(const struct agent_maps *maps, 
     return NULL;
 }
 
+/* Returns whether some host and method match both maps. */
+static bool shares_host_and_method(const struct agent_map *a, const struct agent_map *b)
+{
+    bool shares_method = a->n_methods == 0;
+    for (uint32_t i = 0; i < a->n_methods && !shares_method; i++)
+        shares_method = method_matches(b, a->methods[i]);
+    return shares_method && (a->host[0] == '\0' || b->host[0] == '\0' || host_matches(a->host, b->host) ||
+                             host_matches(b->host, a->host));
+}
+
+const struct agent_map *agent_maps_find_bypassed(const struct agent_maps *maps, uint32_t index)
+{
+    const struct agent_map *later = maps->maps[index];
+    const char *pattern = later->has_path ? later->path : "*";
+    for (uint32_t i = 0; i < index; i++) {
+        const struct agent_map *map = maps->maps[i];
+        if (map->has_path && !map->is_public && strcmp(pattern, map->path) != 0 && path_matches(pattern, map->path) &&
+            shares_host_and_method(map, later))
+            return map;
+    }
+    return NULL;
+}
+
 /* --- Ambiguous paths ---------------------------------------------------------------------------------------------- */
 
 static bool template_uses(const struct agent_template *template, enum agent_variable variable)
@@ -244,17 +267,21 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
         return refuse_value(AGENT_NO_MAP, detail, "map", slice_str("none"), "matches");
     if (map->is_public)
         return AGENT_PUBLIC;
+    /* A logout locks the certificate's key, so a principal alone may neither identify a user nor satisfy a binding. */
+    if (request->principal.len > 0 && request->certificate.len == 0) {
+        (void)snprintf(detail, AGENT_DETAIL_SIZE,
+                       "the check lacks the client's certificate; set include_peer_certificate in Envoy");
+        if (map_uses(map, AGENT_SOURCE_PRINCIPAL) || map_uses(map, AGENT_CERTIFICATE_SPIFFE_ID) ||
+            map_uses(map, AGENT_CERTIFICATE_SHA256))
+            return AGENT_NO_VALUE;
+    }
     enum agent_refusal refusal = expand_subject(map, &attributes, check, detail);
     if (refusal == AGENT_MAPPED)
         refusal =
             expand_template("resource", &map->resource, &attributes, check->resource, sizeof check->resource, detail);
     if (refusal == AGENT_MAPPED)
         refusal = expand_action(map, &attributes, check, detail);
-    /* Copy the presented credentials, because grants may be bound to them. The certificate takes precedence over a
-     * separately reported principal. */
-    static const char scheme[] = "spiffe://";
-    struct slice principal = attributes.request->principal;
-    bool is_spiffe = principal.len > sizeof scheme && memcmp(principal.data, scheme, sizeof scheme - 1) == 0;
+    /* Copy the presented credentials, because grants may be bound to them. */
     check->has_certificate = attributes.certificate_sha256[0] != '\0';
     if (check->has_certificate)
         memcpy(check->certificate_sha256, attributes.certificate_hash, sizeof check->certificate_sha256);
@@ -264,8 +291,6 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
     check->connection = attributes.connection;
     CHECK(slice_to_cstr(slice_str(attributes.address), check->address, sizeof check->address));
     CHECK(slice_to_cstr(slice_str(attributes.spiffe_id), check->spiffe_id, sizeof check->spiffe_id));
-    if (!check->has_certificate && is_spiffe && slice_is_text(principal, false))
-        (void)slice_to_cstr(principal, check->spiffe_id, sizeof check->spiffe_id);
     return refusal == AGENT_MAPPED ? agent_check_request_validate(check, detail) : refusal;
 }
 

@@ -57,6 +57,9 @@ void agent_maps_free(struct agent_maps *maps); /* accepts NULL and a zeroed stru
 /* Returns an earlier map that matches all requests of the map at `index` (below maps->n), which therefore never
  * applies. Returns NULL if no single map does. */
 const struct agent_map *agent_maps_find_covering(const struct agent_maps *maps, uint32_t index);
+/* Returns an earlier map that protects a part of the paths of the map at `index` (below maps->n), or NULL. Another
+ * spelling of such a path, such as /Admin for /admin, falls through to the map at `index`. */
+const struct agent_map *agent_maps_find_bypassed(const struct agent_maps *maps, uint32_t index);
 
 /* The settings of a struct agent_map. */
 extern const struct setting agent_map_settings[];
@@ -104,7 +107,7 @@ enum agent_refusal {
 
 #define AGENT_DETAIL_SIZE 160
 
-/* Maps a request. Returns AGENT_MAPPED and fills `check`, or returns a refusal with a human-readable `detail`. */
+/* Maps a request. Returns AGENT_MAPPED and fills `check`, or returns a refusal with a human-readable `detail`. It also sets `detail` if a missing setting may cause the guard to deny a mapped request. */
 enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct agent_request *request,
                                     struct agent_check_request *check, char detail[AGENT_DETAIL_SIZE]);
 /* Validates the subject, resource and action. Returns AGENT_MAPPED, AGENT_NO_SUBJECT or AGENT_BAD_VALUE. */

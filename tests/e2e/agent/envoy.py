@@ -4,6 +4,7 @@ import sys
 
 from tests.support.harness import run_protoc
 
+CLIENT_HEADERS = {"x-real-ip": "192.0.2.1", "x-client-connection": "192.0.2.1 4711 192.0.2.2 443 HTTP/2"}
 CHECK_PROTO = """
 syntax = "proto3";
 package envoy.service.auth.v3;

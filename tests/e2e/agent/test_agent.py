@@ -89,6 +89,7 @@ method-header = X-Original-Method
 host-header = X-Original-Host
 address-header = X-Real-IP
 certificate-header = X-Client-Certificate
+connection-header = X-Client-Connection
 trusted-headers = X-Forwarded-User
 [ext_authz]
 listen = 127.0.0.1:{cls.authz_port}
@@ -412,6 +413,27 @@ action.* = write
                 done = harness.run(LAPSE, "agent", "--config", config, "--check", check=False)
                 self.assertEqual(done.returncode, int(is_unreachable), done.stdout + done.stderr)
                 self.assertEqual("map wiki: this map never applies" in done.stdout, is_unreachable, done.stdout)
+
+    def test_the_check_warns_about_a_catch_all_map_after_a_path_map(self):
+        head = (self.dir / "agent.conf").read_text().partition("[map ")[0]
+        protected, public = "subject = user:dev1\nresource = web/x\naction = read\n", "public = yes\n"
+        status = protected + "match.path = /status/*\n"
+        for first, second, warns in [
+            (status, protected, True),
+            (status, protected + "match.path = /*", True),
+            (status, public + "match.method = GET", True),
+            (protected + "match.path = /status/admin", status, True),
+            (status + "match.host = *.example.org", protected + "match.host = a.example.org", True),
+            (status + "match.host = b.example.org", protected + "match.host = a.example.org", False),
+            (status + "match.method = PUT", protected + "match.method = GET", False),
+            (status, protected + "match.path = /", False),
+            (public + "match.path = /healthz", protected, False),
+        ]:
+            with self.subTest(first=first, second=second):
+                config = self.dir / "two-maps.conf"
+                config.write_text(f"{head}[map status]\n{first}\n[map home]\n{second}\n")
+                output = harness.run(LAPSE, "agent", "--config", config, "--check").stdout
+                self.assertEqual("map home: warning" in output, warns, output)
 
     def test_a_link_cannot_inject_html_or_a_command_into_a_denial(self):
         for port in (self.nginx_port, self.haproxy_port):
@@ -801,6 +823,7 @@ action.* = write
         stub = services.AuthorizationStub(channel)
 
         def ask(path, **headers):
+            headers |= envoy.CLIENT_HEADERS
             http_request = messages.HttpRequest(
                 method="GET", path=path, host="web.example.org", headers=headers, size=-1, protocol="HTTP/2"
             )

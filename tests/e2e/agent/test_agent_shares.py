@@ -126,7 +126,8 @@ class ExtAuthz(Route):
         self.stub = services.AuthorizationStub(stack.enter_context(grpc.insecure_channel(site.ext_authz)))
 
     def send(self, query):
-        request = {"method": "GET", "path": f"/{query['resource']}", "headers": {"x-user": query["subject"]}}
+        headers = {"x-user": query["subject"]} | envoy.CLIENT_HEADERS
+        request = {"method": "GET", "path": f"/{query['resource']}", "headers": headers}
         message = self.messages.CheckRequest(attributes={"request": {"http": request}})
         return self.stub.Check.future(message, timeout=WAIT_TIMEOUT_S, wait_for_ready=True)
 
@@ -219,6 +220,7 @@ class Site:
         self.local, self.ext_authz = f"{directory}/{name}.sock", f"127.0.0.1:{free_ports(1)[0]}"
         mapping = "[map all]\nsubject = ${header:X-User}\nresource = ${path}\naction = read\n"
         mapping += "[http]\nproxy = custom\nuri-header = X-Uri\nmethod-header = X-Method\ntrusted-headers = X-User\n"
+        mapping += "address-header = X-Real-IP\nconnection-header = X-Client-Connection\n"
         settings = {
             "http": mapping if route.termination == "none" else "",
             "ext_authz": f"{mapping}[ext_authz]\nlisten = {self.ext_authz}",

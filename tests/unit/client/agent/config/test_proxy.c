@@ -67,7 +67,7 @@ Test(agent_proxy, a_profile_reads_only_its_own_headers)
     assert_read(HEAD "proxy = haproxy\n", ORIGINAL " X-Client-Certificate X-Client-Connection");
     assert_read(HEAD "proxy = caddy\n", FORWARDED);
     assert_read(HEAD "proxy = traefik\n", FORWARDED);
-    assert_read(HEAD "proxy = envoy\n" EXT_AUTHZ, "");
+    assert_read(HEAD "proxy = envoy\n", ORIGINAL " X-Client-Certificate X-Client-Connection");
     assert_read(HEAD "connection-header = X-Client-Connection\nproxy = caddy\n", FORWARDED " X-Client-Connection");
     assert_read(HEAD "proxy = custom\nuri-header = X-Forwarded-Uri\nmethod-header = X-Original-Method\n",
                 "X-Forwarded-Uri X-Original-Method");
@@ -82,12 +82,38 @@ Test(agent_proxy, a_request_is_rejected_if_nginx_forwards_client_headers)
     expect(request.fault != NULL && strstr(request.fault, "proxy_pass_request_headers off") != NULL);
 }
 
+Test(agent_proxy, a_request_is_rejected_if_envoy_omits_a_header)
+{
+    static const char *const required[] = {"X-Original-URI", "X-Original-Method", "X-Original-Host", "X-Real-IP",
+                                           "X-Client-Connection"};
+    assert_accepted(HEAD "proxy = envoy\n");
+    for (size_t omitted = 0; omitted < ARRAY_LEN(required); omitted++) {
+        request = (struct agent_request){.n_headers = 0};
+        for (size_t i = 0; i < ARRAY_LEN(required); i++)
+            if (i != omitted)
+                agent_request_add(&request, slice_str(required[i]), slice_str("value"));
+        agent_proxy_read_request(&config.proxy, &request);
+        expect(request.fault != NULL && strstr(request.fault, required[omitted]) != NULL, "%s", required[omitted]);
+    }
+}
+
+Test(agent_proxy, a_setting_that_grpc_checks_would_ignore_is_rejected)
+{
+    static const char *const lines[] = {"uri-header = X", "method-header = X", "host-header = X",
+                                        "certificate-header = X", "console-url = https://console.example.org"};
+    char text[1024];
+    for (size_t i = 0; i < ARRAY_LEN(lines); i++) {
+        (void)snprintf(text, sizeof text, HEAD "proxy = envoy\n%s\n" EXT_AUTHZ, lines[i]);
+        assert_refused(text, "does not apply to ext_authz.listen");
+    }
+    assert_accepted(HEAD "proxy = envoy\naddress-header = X\nconnection-header = Y\n" EXT_AUTHZ);
+}
+
 Test(agent_proxy, maps_require_a_complete_profile)
 {
     assert_refused(HEAD MAP("user:dev1"), "http.proxy is required");
     assert_refused(HEAD "proxy = apache\n", "nginx, haproxy, caddy, traefik, envoy or custom");
     assert_refused(HEAD "proxy = custom\nuri-header = X-Uri\n", "requires http.uri-header and http.method-header");
-    assert_refused(HEAD "proxy = envoy\n", "requires ext_authz.listen");
     assert_refused(HEAD "proxy = nginx\n" EXT_AUTHZ, "requires http.proxy = envoy or custom");
 }
 

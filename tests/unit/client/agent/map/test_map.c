@@ -521,7 +521,7 @@ Test(agent_map, the_client_certificate_identifies_the_subject)
     expect(question.has_certificate);
     request.certificate = slice_of(escaped, 300);
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_BAD_REQUEST);
-    request.certificate = slice_of(NULL, 0);
+    request.certificate = request.principal = slice_of(NULL, 0);
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_SUBJECT);
 }
 
@@ -581,15 +581,21 @@ Test(agent_map, a_cached_certificate_is_never_mistaken_for_another)
     expect_neq(memcmp(first[0].key_sha256, first[1].key_sha256, 32), 0);
 }
 
-Test(agent_map, the_principal_of_the_peer_is_presented_too)
+Test(agent_map, a_principal_without_its_certificate_identifies_no_user)
 {
+    const char *const subjects[] = {"${source.principal}", "${client.certificate.spiffe-id}",
+                                    "user:${client.certificate.sha256}"};
     add_map("all", "/*", "web/x");
-    set_setting("all", "subject", "${source.principal}");
     ask_for("/x");
     request.principal = slice_str("spiffe://example.org/ns/web");
+    for (size_t i = 0; i < ARRAY_LEN(subjects); i++) {
+        set_setting("all", "subject", subjects[i]);
+        expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_VALUE, "%s", subjects[i]);
+        expect_not_null(strstr(detail, "include_peer_certificate"));
+    }
+    set_setting("all", "subject", "user:dev1");
     expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED, "%s", detail);
-    expect_str_eq(question.subject, "spiffe://example.org/ns/web");
-    expect_str_eq(question.spiffe_id, "spiffe://example.org/ns/web");
+    expect_str_eq(question.spiffe_id, "");
 }
 
 static enum agent_refusal tell_connection(const char *text)
