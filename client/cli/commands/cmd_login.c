@@ -15,8 +15,9 @@
 /* --- logout ------------------------------------------------------------------------------------------------------- */
 
 #define LOGOUT_NOTE                                                                                                    \
-    "Note: sudo and ssh do not depend on logins, and the session cookie of a web gateway such as oauth2-proxy "        \
-    "remains valid. To deny access there too, use `lapse lock subject`.\n"
+    "Note: a logout does not affect access that is checked without the login's key: sudo, ssh, and proxies that "      \
+    "identify the user by a password, a JWT, the session cookie of a web gateway or only a certificate's name. "       \
+    "Only a lock ends that access: use `lapse lock subject`.\n"
 
 struct ending {
     struct cli *cli;
@@ -262,7 +263,8 @@ const struct cli_command command_logout = {
         "Invalidates your own logins. Operators can also log out other users. The keys of those logins and the "
         "tokens that they obtained are rejected from then on, and their connections are closed. Grants remain "
         "valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`.\n\n"
-        "A logout has no effect on access that uses no certificate, such as sudo, ssh and web applications. "
+        "Only a lock ends access that is checked without the login's key. That includes sudo, ssh, and proxies that "
+        "identify the user by a password, a JWT or only the name in a certificate. "
         "The session cookie of a gateway such as oauth2-proxy remains valid, and its holder can use all of the "
         "user's current and future grants there. Keep the user locked until the cookie has expired, or replace "
         "the gateway's cookie secret.",
