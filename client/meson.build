@@ -73,7 +73,8 @@ install_data('../dist/nginx/lapse.conf', '../dist/haproxy/lapse.cfg', install_di
 install_data('../dist/caddy/Caddyfile', install_dir: get_option('datadir') / 'doc/lapse/examples')
 install_data('../dist/oauth2-proxy/Caddyfile', '../dist/oauth2-proxy/nginx.conf', '../dist/oauth2-proxy/oauth2-proxy.cfg',
   install_dir: get_option('datadir') / 'doc/lapse/examples/oauth2-proxy')
-install_data('../dist/traefik/lapse.yml', '../dist/traefik/traefik.yml', install_dir: get_option('datadir') / 'doc/lapse/examples/traefik')
+install_subdir('../dist/envoy', install_dir: get_option('datadir') / 'doc/lapse/examples')
+install_subdir('../dist/traefik', install_dir: get_option('datadir') / 'doc/lapse/examples')
 install_data('../dist/policies/production.yaml', '../dist/policies/production-tests.yaml', '../dist/policies/agents.yaml',
   '../dist/policies/agents-tests.yaml', install_dir: get_option('datadir') / 'doc/lapse/examples/policies')
 install_data('../dist/issuers/corp.yaml', '../dist/issuers/google.yaml', '../dist/issuers/ci.yaml', '../dist/issuers/claims.json',

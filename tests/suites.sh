@@ -38,7 +38,7 @@ suite libraft    --all   'tools'       'The simulators with assertions and sanit
 suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh
 suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py
 suite peers      --all   'bench build' 'The benchmark against NATS'
-suite proxies    --all   'root build'  'Conformance of the current Caddy and Traefik on PATH' tests/e2e/agent/test_conformance_current.py
+suite proxies    --all   'root build'  'All examples, with Caddy, Traefik, Envoy and oauth2-proxy on PATH' tests/e2e/agent/run_proxies.sh
 suite upgrade    --all   'root build npm' 'A rolling upgrade from each supported release, and a rollback' tests/releases/upgrade.sh
 suite arm64      --all   'root build'  'Unit tests, simulators and clusters on arm64, under qemu-user' tests/arm64/run.sh
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/cluster/test_threads.sh

@@ -7,9 +7,14 @@
 #   listen = 127.0.0.1:7480
 #   proxy = traefik
 #   trusted-headers = X-Forwarded-User
+#   connection-header = X-Client-Connection
+#   [connections]
+#   ports = 8080
 #
-# Traefik cannot identify the client's connection, so the agent cannot close open streams. A revocation denies new
-# requests, and reports NOT ENDED.
+# Omit connection-header and ports behind a load balancer that shares connections between users, on an entry point with
+# proxyProtocol, or if you remove the middleware lapse-client. A revocation then leaves streams open, and exits with 7.
+#
+# Prefer a port that no other site uses. After a crash, the next agent resets all connections on it.
 
 http:
   routers:
@@ -25,13 +30,19 @@ http:
     application-websockets:
       rule: Host(`reports.example.org`) && !Method(`CONNECT`) && HeaderRegexp(`Upgrade`, `(?i)^websocket$`)
       priority: 1000001
-      middlewares: [lapse-websocket, lapse-clean, passwords, lapse]
+      middlewares: [lapse-websocket, lapse-clean, lapse-client, passwords, lapse]
       service: application
     application:
       rule: Host(`reports.example.org`) && !Method(`CONNECT`)
       priority: 1000000
-      middlewares: [lapse-no-upgrade, lapse-clean, passwords, lapse]
+      middlewares: [lapse-no-upgrade, lapse-clean, lapse-client, passwords, lapse]
       service: application
+    # To make a path public, remove each "#public ". Keep these middlewares, which prevent tunnels and forged headers.
+    #public application-public:
+    #public   rule: Host(`reports.example.org`) && !Method(`CONNECT`) && Path(`/healthz`)
+    #public   priority: 1000002
+    #public   middlewares: [lapse-no-upgrade, lapse-clean, lapse-client, lapse-no-password]
+    #public   service: application
 
   middlewares:
     # Replaces all Upgrade headers, because the rule matches if any one of them names WebSocket.
@@ -53,9 +64,9 @@ http:
       headers:
         customRequestHeaders:
           {{- $removed := list "X-Forwarded-User" "X-Lapse-Subject" "X-Lapse-Grant" "X-Client-Certificate" "Forwarded"
-                "X-Original-URL" "X-Original-URI" "X-Rewrite-URL" "X-HTTP-Method" "X-HTTP-Method-Override" "X-Method-Override" }}
-          {{- $setByTraefik := list "X-Forwarded-Host" "X-Forwarded-For" "X-Real-IP" "X-Forwarded-Uri"
-                "X-Forwarded-Prefix" "X-Forwarded-Method" "X-Forwarded-Proto" "X-Forwarded-Port" }}
+                "X-Original-URL" "X-Original-URI" "X-Rewrite-URL" "X-HTTP-Method" "X-HTTP-Method-Override" "X-Method-Override"
+                "X-Client-Connection" "X-Forwarded-Uri" "X-Forwarded-Prefix" "X-Forwarded-Method" }}
+          {{- $setByTraefik := list "X-Forwarded-Host" "X-Forwarded-For" "X-Real-IP" "X-Forwarded-Proto" "X-Forwarded-Port" }}
           {{- range concat $removed $setByTraefik }}
             {{- $words := splitList "-" . }}
             {{- $spellings := list (first $words) }}
@@ -71,10 +82,18 @@ http:
             {{- end }}{{ end }}
           {{- end }}
 
+    # Supplies the client's connection and address. It must follow lapse-clean. traefik.yml loads the plugin.
+    lapse-client:
+      plugin:
+        lapse: {}
+
     passwords:
       basicAuth:
         usersFile: /etc/traefik/users
         headerField: X-Forwarded-User
+        # The application must not receive the password, with which it could act as the user elsewhere.
+        removeHeader: true
+    #public lapse-no-password: {headers: {customRequestHeaders: {Authorization: ""}}}
 
     lapse:
       forwardAuth:
@@ -82,7 +101,7 @@ http:
         # With true, Traefik would pass on X-Forwarded-Uri and X-Forwarded-Method instead of overwriting them.
         trustForwardHeader: false
         # Send no other client header to the agent. Add Authorization if a map accepts bearer tokens.
-        authRequestHeaders: [X-Forwarded-User]
+        authRequestHeaders: [X-Forwarded-User, X-Client-Connection]
         authResponseHeaders: [X-Lapse-Grant, X-Lapse-Subject]
         maxResponseBodySize: 4096
 

@@ -3,15 +3,20 @@ file names are changed, and the application's section is repeated for each furth
 a real site has: a security header, a further route for /api/ and, in nginx, an error page."""
 
 import base64
+import copy
 import hashlib
+import json
 import re
 import shutil
 
+import yaml
+
 from tests.support import harness
 from tests.support.harness import LAPSE, ROOT, eventually, free_ports
-from tests.support.proxies import Process, fetch, replace, shipped, user, write_nginx
+from tests.support.proxies import Process, fetch, replace, user, write_nginx
 
 BCRYPT_OF_PW = "$2b$04$FO.ltAQRw5xzFCBCrjrdLuZvi2rJa7eRuDxIqqMnHbsvi7dDWLUcy"
+SHA_OF_PW = "{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode()
 USERS = "dev1", "dev2"
 PUBLIC_HOST = "shop.example"
 
@@ -34,6 +39,12 @@ class ReverseProxy:
 
     name = program = minimum_version = file = None
     shipped_name, shipped_upstream = "reports.example.org", "127.0.0.1:8081"
+    public_path = "/healthz"
+    recipes = ()  # The tags of the commented lines to enable, such as "public". The load balancer is 127.0.0.1.
+    changes = {}  # Further replacements, by the name of the shipped file.
+    subject = "user:${header:X-Forwarded-User}"
+    forwards_authorization = False
+    serves_grpc = False  # Traefik and Envoy use HTTP/2 for `payroll_port`.
     closes_streams = True
     serves_further_routes = True  # A further route serves a user with a grant without any directive of the example.
 
@@ -55,6 +66,7 @@ class ReverseProxy:
             self.name,
             self.dir,
             "env",
+            f"--chdir={self.dir}",
             f"HOME={self.dir}",
             f"XDG_CONFIG_HOME={self.dir}",
             f"XDG_DATA_HOME={self.dir}",
@@ -78,11 +90,16 @@ class ReverseProxy:
         self.agent.stop()
 
     @classmethod
+    def variant(cls, **attributes):
+        """Returns a subclass with other class attributes."""
+        return type(cls.__name__, (cls,), attributes)
+
+    @classmethod
     def version(cls):
         """Returns the program's version as a tuple, or () if it is not installed."""
         if not shutil.which(cls.program):
             return ()
-        done = harness.run(cls.program, "-v" if cls.name in ("nginx", "haproxy") else "version")
+        done = harness.run(cls.program, {"nginx": "-v", "haproxy": "-v", "envoy": "--version"}.get(cls.name, "version"))
         return tuple(map(int, re.search(r"(\d+)\.(\d+)\.(\d+)", done.stdout + done.stderr).groups()))
 
     @classmethod
@@ -98,11 +115,11 @@ class ReverseProxy:
 
         eventually(f"{self.name} is ready", is_ready)
 
-    def grant(self, path, site="wiki.example", **fields):
+    def grant(self, path, site="wiki.example", actions=("get",), **fields):
         """Returns an active grant for GET requests to the site, after the agent has received it. The default subject is
         dev1."""
         grant = self.cluster.request_active(
-            self.cluster.leader(), resource=f"{self.name}/{site}{path}", actions=["get"], **fields
+            self.cluster.leader(), resource=f"{self.name}/{site}{path}", actions=actions, **fields
         )
         check = (
             f'{{"subject": "user:dev2", "resource": "{self.name}/x", "action": "get", "revision": {grant.revision}}}'
@@ -122,17 +139,24 @@ class ReverseProxy:
         """Writes a password file, in which each user's name is followed by `credential`."""
         return self.write("users", "".join(f"{name}{credential}\n" for name in USERS))
 
+    def read_example(self, file, changes):
+        """Returns a shipped file with the recipes enabled and the replacements applied."""
+        text = (ROOT / file).read_text()
+        for recipe in self.recipes:
+            text = re.sub(rf"(?m)^(\s*)#{recipe} ", r"\1", text)
+        return replace(replace(text, self.changes.get(file, {})), changes).replace("10.0.0.9", "127.0.0.1")
+
     def edit(self, changes, check):
         """Returns the shipped configuration with `changes` applied. The regular expression `check` matches the part
         that calls the agent, which is removed if `checked` is false."""
-        text = shipped(self.file, changes)
+        text = self.read_example(self.file, changes)
         assert re.search(check, text), check
         return text if self.checked else re.sub(check, "", text)
 
     def agent_settings(self):
         """Returns the settings that the comment at the top of the shipped file prescribes."""
         lines = re.findall(r"^#   (\[\w+\]|[\w-]+ = .*)$", (ROOT / self.file).read_text(), re.MULTILINE)
-        text = re.sub(r"listen = .*", f"listen = 127.0.0.1:{self.agent_port}", "\n".join(lines))
+        text = re.sub(r"listen = .*(7480|http.sock)", f"listen = 127.0.0.1:{self.agent_port}", "\n".join(lines))
         return re.sub(r"ports = \d+", f"ports = {self.listening_ports()}", text)
 
     def listening_ports(self):
@@ -172,6 +196,7 @@ class ReverseProxy:
         sites = [self.copy_site(site, name, {first_line: shared}) for name in self.sites]
         upstream = f"127.0.0.1:{self.sites['wiki.example']}"
         sites.append(f"http://{PUBLIC_HOST}:{self.port} {{\n\tbind 127.0.0.1\n\treverse_proxy {upstream}\n}}\n")
+        head = head.replace(self.shipped_upstream, upstream)
         return head + "".join(sites) + self.copy_site(site, "payroll.example", {first_line: tls})
 
     def write_agent_config(self):
@@ -196,7 +221,7 @@ subject = user:${{header:X-Forwarded-User}}
 resource = {self.name}/whole
 action = ${{method}}
 [map all]
-subject = user:${{header:X-Forwarded-User}}
+subject = {self.subject}
 resource = {self.name}/${{host}}/${{path}}
 action = ${{method}}
 """,
@@ -235,13 +260,14 @@ class HAProxy(ReverseProxy):
         # The shipped frontend serves one application. The shared one follows its comment on several applications.
         shared = re.search(r"(?s)\nfrontend web\n.*?\n\n", text)[0]
         rule = re.search(r"# (use_backend .*)", shared)[1]
-        exception = re.search(r"# (http-request allow .*)", shared)
+        login = "http-request auth "
         is_public = f"{{ req.fhdr(host) -m str {PUBLIC_HOST} }}"
         shared = replace(
             shared,
             {
-                exception[0]: replace(exception[1], {"{ path -m str /healthz }": is_public})
-                + f"\nuse_backend wiki.example if {is_public}\nhttp-after-response set-header X-Frame-Options DENY",
+                login: f"http-request allow if {is_public}\nuse_backend wiki.example if {is_public}\n"
+                + ("use_backend wiki.example if public\n" if "public" in self.recipes else "")
+                + f"http-after-response set-header X-Frame-Options DENY\n{login}",
                 "frontend web": "frontend shared",
                 "bind 127.0.0.1:8080": f"bind 127.0.0.1:{self.port}\n    bind 127.0.0.1:{self.h2_port} proto h2",
                 f"http-request set-header Host {self.shipped_name}": "",
@@ -259,15 +285,13 @@ class HAProxy(ReverseProxy):
 
 class Caddy(ReverseProxy):
     name, program, minimum_version, file = "caddy", "caddy", (2, 11), "dist/caddy/Caddyfile"
-    balancer_address = "127.0.0.2"
-    server_options = f"trusted_proxies static {balancer_address}"
 
     def configure(self):
         self.h2_port = self.port
         text = self.edit(
             {
                 "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
-                "protocols h1 h2": f"protocols h1 h2 h2c\n{self.server_options}",
+                "protocols h1 h2": "protocols h1 h2 h2c",
                 "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
                 "/etc/caddy/users": str(self.write_users(f" {BCRYPT_OF_PW}")),
             },
@@ -279,7 +303,6 @@ class Caddy(ReverseProxy):
 
 class DebianCaddy(Caddy):
     program, minimum_version, closes_streams = "/usr/bin/caddy", (2, 6, 2), False
-    server_options = ""
 
     def agent_settings(self):
         return super().agent_settings().partition("connection-header")[0]
@@ -287,11 +310,11 @@ class DebianCaddy(Caddy):
 
 class Traefik(ReverseProxy):
     name, program, minimum_version, file = "traefik", "traefik", (3, 7), "dist/traefik/lapse.yml"
-    closes_streams = False
 
     def configure(self):
         self.h2_port = self.port
-        users = self.write_users(":{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
+        shutil.copytree(ROOT / "dist/traefik/plugins-local", self.dir / "plugins-local")
+        users = self.write_users(f":{SHA_OF_PW}")
         text = self.edit(
             {"127.0.0.1:7480": f"127.0.0.1:{self.check_port}", "/etc/traefik/users": str(users)}, r", lapse(?=\])"
         )
@@ -299,7 +322,8 @@ class Traefik(ReverseProxy):
         routes = self.dir / "routes"
         routes.mkdir()
         for n, name in enumerate(self.sites):
-            (routes / f"{n}.yml").write_text(self.copy_site(text, name, {" application": f" site{n}"}))
+            scheme = {"url: http:": "url: h2c:"} if self.serves_grpc and name == "payroll.example" else {}
+            (routes / f"{n}.yml").write_text(self.copy_site(text, name, {" application": f" site{n}"} | scheme))
         (routes / "merged.yml").write_text(
             f"""
 http:
@@ -315,15 +339,90 @@ http:
         tls = {" application": " secure", "      service:": "      tls: {}\n      service:"}
         (routes / "tls.yml").write_text(self.copy_site(text, "payroll.example", tls))
         transport = "transport: {lifeCycle: {graceTimeOut: 1ms}}"
-        static = shipped(
+        static = self.read_example(
             "dist/traefik/traefik.yml",
             {
                 "127.0.0.1:8080": f"127.0.0.1:{self.port}\n    {transport}\n"
-                "    http: {middlewares: [security@file]}\n"
-                f"  secure:\n    address: 127.0.0.1:{self.tls_port}\n    {transport}",
+                "    http: {middlewares: [security@file]}",
+                "entryPoints:": f"entryPoints:\n  secure:\n    address: 127.0.0.1:{self.tls_port}\n    {transport}",
                 "filename: /etc/traefik/lapse.yml": f"directory: {routes}",
             },
         )
         return "--configFile", self.write(
             "traefik.yml", static + "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
         )
+
+
+class Envoy(ReverseProxy):
+    name, program, minimum_version, file = "envoy", "envoy", (1, 40), "dist/envoy/envoy.yaml"
+
+    def agent_settings(self):
+        """Envoy sends the client's Host header, which the agent checks on a TCP port."""
+        return f"{super().agent_settings()}\n[http]\nhosts = {', '.join(self.sites)}"
+
+    def load_resources(self, name):
+        """Returns the example's listeners and clusters for the site `name`."""
+        pipe = "pipe: {path: /run/lapse-agent/http.sock}"
+        changes = {
+            pipe: f"socket_address: {{address: 127.0.0.1, port_value: {self.check_port}}}",
+            "/etc/envoy/site.pem": str(self.certificate),
+            "/etc/envoy/site.key": str(self.key),
+            "/etc/envoy/ca.pem": str(self.cluster.pki.dir / "ca.pem"),
+            "/etc/envoy": str(self.dir),
+            "#tls ": "",
+            self.shipped_name: name,
+            "name: reports": f"name: {name}",
+            ": application": f": {name}",
+            "8081": str(self.sites.get(name, self.sites["wiki.example"])),
+        }
+        return yaml.load(self.read_example(Envoy.file, changes), yaml.CSafeLoader)["static_resources"]
+
+    @staticmethod
+    def manager_of(listener):
+        return listener["filter_chains"][0]["filters"][0]["typed_config"]
+
+    def select_transport(self, filters, clusters):
+        """Changes how Envoy calls the agent. The example uses HTTP."""
+
+    def configure(self):
+        self.h2_port = self.port
+        self.write_users(f":{SHA_OF_PW}")
+        copies = {name: self.load_resources(name) for name in (*self.sites, PUBLIC_HOST)}
+        (secure,), (agent, payroll) = copies["payroll.example"].values()
+        clusters = [agent, *(each["clusters"][1] for each in copies.values())]
+        if self.serves_grpc:
+            options = yaml.safe_load((ROOT / EnvoyGrpc.file).read_text())["clusters"][0]
+            payroll["typed_extension_protocol_options"] = options["typed_extension_protocol_options"]
+
+        filters = self.manager_of(secure)["http_filters"]
+        self.select_transport(filters, clusters)
+        is_deleted = {"lapse": not self.checked, "passwords": {"jwt", "certificates"} & set(self.recipes)}
+        filters[:] = [each for each in filters if not is_deleted.get(each["name"])]
+
+        hosts = [self.manager_of(each["listeners"][0])["route_config"]["virtual_hosts"][0] for each in copies.values()]
+        for host in hosts:
+            host["response_headers_to_add"] = [{"header": {"key": "x-frame-options", "value": "DENY"}}]
+            host["routes"].insert(0, {"match": {"prefix": "/api/"}, "route": {"cluster": host["name"]}})
+        disabled = {"@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig", "disabled": True}
+        hosts[-1]["typed_per_filter_config"] = dict.fromkeys(("passwords", "jwt", "lapse"), disabled)
+
+        shared = copy.deepcopy(secure) | {"name": "shared"}
+        del shared["filter_chains"][0]["transport_socket"]
+        self.manager_of(shared)["route_config"]["virtual_hosts"] = hosts
+        for listener, port in (secure, self.tls_port), (shared, self.port):
+            listener["address"]["socket_address"]["port_value"] = port
+        config = json.dumps({"static_resources": {"listeners": [secure, shared], "clusters": clusters}})
+        return "-c", self.write("envoy.json", config), "--concurrency", 1, "--disable-hot-restart", "-l", "warn"
+
+
+class EnvoyGrpc(Envoy):
+    file = "dist/envoy/grpc.yaml"
+
+    def agent_settings(self):
+        """The tests also call the agent directly, over HTTP."""
+        settings = replace(super().agent_settings(), {"/run/lapse-agent": str(self.dir)})
+        return f"{settings}\nlisten = 127.0.0.1:{self.agent_port}"
+
+    def select_transport(self, filters, clusters):
+        parts = yaml.safe_load(self.read_example(self.file, {"/run/lapse-agent": str(self.dir)}))
+        filters[-2:-1], clusters[:1] = parts["http_filters"], parts["clusters"]

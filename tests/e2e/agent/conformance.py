@@ -7,8 +7,8 @@ must receive nothing. Other cases revoke the grant of an open stream, or stop th
 During every case, a second user and a visitor of a public site on the same port each have an open stream and send
 steady requests. Afterwards, the second user's grant is revoked. None of this may fail.
 
-test_conformance.py runs Debian's proxies, and test_conformance_current.py runs the current releases of Caddy and
-Traefik. Requires CAP_NET_ADMIN."""
+test_conformance.py runs Debian's proxies, and test_conformance_current.py runs the current releases of Caddy,
+Traefik and Envoy. Requires CAP_NET_ADMIN."""
 
 import contextlib
 import hashlib
@@ -69,8 +69,8 @@ EXIT_NOT_ENDED = 7
 
 
 class Application:
-    """Records each request and returns 200. Below /stream it opens a WebSocket or an event stream, and passes it to the
-    test. It does not record the requests of bystanders, whose streams have their own queue."""
+    """Records each request and returns 200. Below /stream it opens a WebSocket, a download or an event stream, and
+    passes it to the test. It does not record the requests of bystanders, whose streams have their own queue."""
 
     def __init__(self):
         self.requests, self.streams, self.bystander_streams = [], queue.Queue(), queue.Queue()
@@ -87,6 +87,9 @@ class Application:
             while lines := [
                 line.decode("latin1").rstrip("\r\n") for line in itertools.takewhile(lambda line: line != b"\r\n", file)
             ]:
+                if lines[0].startswith("GET /stream/download "):
+                    connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 9999999999\r\n\r\n")
+                    return self.streams.put(connection.dup())
                 if lines[0].startswith("GET /stream/"):
                     return self.open_stream(connection, "upgrade: websocket" in map(str.lower, lines), self.streams)
                 if lines[0].startswith("GET /bystander/stream "):
@@ -338,6 +341,11 @@ class Conformance:
                 name.title().replace("-", "_").replace("_", "-", 1),
             }:
                 self.send((spelling, "forged"), (spelling, "forged"), forwarded=True)
+
+    def test_the_password_does_not_reach_the_application(self):
+        self.assertEqual(fetch(self.proxy.port, "/start", CREDENTIALS)[0], 200)
+        has_header = CREDENTIALS["Authorization"] in "\n".join(self.application.requests[0])
+        self.assertEqual(has_header, self.proxy.forwards_authorization)
 
     def test_a_forged_scheme_or_port_does_not_reach_the_application(self):
         for name in "X-Forwarded-Proto", "X-Forwarded-Port", "X_Forwarded_Proto", "X-Forwarded_Port":

@@ -15,12 +15,11 @@ from selenium.common.exceptions import WebDriverException
 
 from tests.e2e.agent import conformance
 from tests.e2e.agent.conformance import CREDENTIALS, require_proxies
-from tests.integrations.console.gateway import gateways
-from tests.integrations.console.gateway.gateways import GUIDE, HOST
 from tests.integrations.proxy.login_providers.oidc_provider import OidcProvider
 from tests.integrations.console.pages.case import Accessible
 from tests.integrations.console.pages.visitor import Visitor
-from tests.support import documents
+from tests.support import documents, gateways
+from tests.support.gateways import GUIDE, HOST
 from tests.support.harness import WAIT_TIMEOUT_S, eventually, free_ports
 from tests.support.proxies import Process, fetch
 from tests.integrations.console.shared_console import SharedConsole

@@ -1,12 +1,9 @@
 """Runs oauth2-proxy, a web server and its agent with the configurations in dist/oauth2-proxy/."""
 
-import base64
-import hashlib
-
 from tests.support import documents, harness
 from tests.support.harness import eventually, free_ports
 from tests.support.proxies import Process, fetch, shipped, write_nginx
-from tests.support.reverse_proxies import ReverseProxy
+from tests.support.reverse_proxies import SHA_OF_PW, ReverseProxy
 
 GUIDE = "docs/guides/web-applications.md"
 HOST = "127.0.0.2"  # Browsers share cookies among the ports of a host, so the application has its own address.
@@ -19,6 +16,8 @@ class Gateway(ReverseProxy):
     Without a site, the gateway has the sites of the conformance suite, and oauth2-proxy accepts the passwords."""
 
     shipped_name, shipped_upstream = "prometheus.example.org", "127.0.0.1:9090"
+    public_path = "/-/healthy"
+    forwards_authorization = True  # The login is a cookie, so that header belongs to the application.
 
     def __init__(self, cluster, application_port, site=None, payroll_port=None):
         self.site, self.login_port = site, free_ports(1)[0]
@@ -67,7 +66,7 @@ class Gateway(ReverseProxy):
         config = self.write("oauth2-proxy.cfg", shipped("dist/oauth2-proxy/oauth2-proxy.cfg", changes))
         if self.site:
             return "--config", config
-        users = self.write_users(":{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode())
+        users = self.write_users(f":{SHA_OF_PW}")
         return (
             *("--config", config, "--email-domain=*", "--skip-oidc-discovery"),
             *(f"--{name}-url=http://127.0.0.1:1/" for name in ("login", "redeem", "oidc-jwks")),
@@ -88,7 +87,7 @@ class Gateway(ReverseProxy):
     def edit_site(self, changes):
         if self.site:
             changes |= {self.shipped_name: HOST, self.shipped_upstream: f"127.0.0.1:{self.sites['wiki.example']}"}
-        return shipped(self.file, {"127.0.0.1:4180": f"127.0.0.1:{self.login_port}"} | changes)
+        return self.read_example(self.file, {"127.0.0.1:4180": f"127.0.0.1:{self.login_port}"} | changes)
 
 
 class Nginx(Gateway):

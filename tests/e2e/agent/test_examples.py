@@ -1,0 +1,169 @@
+"""Runs every example of a reverse proxy with each of its recipes, which are the lines that begin with a tag such as
+"#public". Requires caddy, traefik, envoy and oauth2-proxy in PATH."""
+
+import contextlib
+import re
+import shutil
+import time
+
+import pytest
+
+from tests.e2e.agent import conformance
+from tests.e2e.agent.conformance import CREDENTIALS, MEANINGS, WEBSOCKET, interpretations
+from tests.e2e.agent.sites import Site, is_flowing
+from tests.support import gateways, reverse_proxies
+from tests.support.harness import ROOT
+from tests.support.proxies import user
+
+pytestmark = pytest.mark.external
+
+EXAMPLES = {
+    "nginx": reverse_proxies.Nginx,
+    "nginx_sso": gateways.Nginx,
+    "haproxy": reverse_proxies.HAProxy,
+    "caddy": reverse_proxies.Caddy,
+    "caddy_debian": reverse_proxies.DebianCaddy,
+    "caddy_sso": gateways.Caddy,
+    "traefik": reverse_proxies.Traefik,
+    "envoy": reverse_proxies.Envoy,
+    "envoy_grpc": reverse_proxies.EnvoyGrpc,
+}
+RECIPES = "public", "balancer"
+ROWS = [(name, recipe) for name in EXAMPLES for recipe in ("plain", *RECIPES)]
+ROWS.remove(("caddy_debian", "balancer"))
+LOGIN = tuple(user("dev1").items())
+
+
+@pytest.fixture(scope="module", params=ROWS, ids="-".join)
+def site(request):
+    name, recipe = request.param
+    if name.endswith("_sso") and not shutil.which("oauth2-proxy"):
+        pytest.skip("requires oauth2-proxy")
+    with contextlib.ExitStack() as stack:
+        started = Site(stack, EXAMPLES[name].variant(recipes=(recipe,)))
+        started.grant = started.proxy.grant("/start")
+        with started.bystander():
+            yield started
+
+
+def send(site, path, *headers, method="GET", source="127.0.0.1"):
+    """Sends a request over HTTP/1.1 and HTTP/2, and returns the requests that the application has received."""
+    http1 = conformance.encode_http1(f"{method} {path} HTTP/1.1", [("Host", "wiki.example"), *headers])
+    http2 = conformance.encode_http2(method, path, [(":authority", "wiki.example"), *headers])
+    site.application.requests.clear()
+    for request, port, read_response in (
+        (http1, site.proxy.port, conformance.read_http1_response),
+        (http2, site.proxy.h2_port, conformance.read_http2_response),
+    ):
+        with contextlib.suppress(ConnectionError):
+            with site.connect(request, port, source) as client, client.makefile("rb") as file:
+                read_response(file)
+    return list(site.application.requests)
+
+
+def open_paths(site):
+    """Yields each path that a client may request, its login, and the values that the application may receive."""
+    yield "/start", LOGIN, conformance.ALLOWED | {"grant": site.grant.id}
+    if "public" in site.proxy.recipes:
+        path = site.proxy.public_path
+        yield path, (), conformance.ALLOWED | {"path": path, "user": None}
+
+
+def assert_within(allowed, requests):
+    for lines in requests:
+        for meaning, value in interpretations(lines):
+            assert value == allowed.get(meaning), lines
+
+
+def test_only_a_grant_or_the_recipe_opens_a_path(site):
+    assert len(send(site, "/start", *LOGIN)) == 2
+    assert send(site, "/start") == send(site, "/admin") == send(site, "/admin", *LOGIN) == []
+    for query in "", "?full=1":
+        assert len(send(site, site.proxy.public_path + query)) == (2 if "public" in site.proxy.recipes else 0)
+
+
+def test_forged_headers_and_the_password_do_not_reach_the_application(site):
+    names = MEANINGS.keys() - {"host", "upgrade", "x-forwarded-for"}
+    forged = [(name.replace("-", separator), "forged") for name in names for separator in "-_."]
+    forged.append(("X-Forwarded-For", "192.0.2.7, 127.0.0.1"))
+    for path, login, allowed in open_paths(site):
+        received = send(site, path, *login, *forged) + send(site, path, *LOGIN)
+        assert len(received) == 4
+        assert_within(allowed, received)
+        assert site.proxy.forwards_authorization or CREDENTIALS["Authorization"] not in str(received)
+
+
+def test_forged_headers_do_not_change_the_decision(site):
+    for header in "X-Forwarded-User", "X-Auth-Request-Email":
+        assert send(site, "/start", (header, "dev1")) == []
+        assert send(site, "/start", (header, "dev1"), *user("dev2").items()) == []
+    site.proxy.grant("/salaries", site="payroll.example")
+    for prefix in "X-Forwarded", "X-Original":
+        assert send(site, "/salaries", *LOGIN, (f"{prefix}-Host", "payroll.example")) == []
+        assert send(site, "/start", *LOGIN, (f"{prefix}-Method", "GET"), method="DELETE") == []
+        for path, login, _ in open_paths(site):
+            assert send(site, "/admin", *login, (f"{prefix}-Uri", path)) == []
+
+
+def test_no_tunnel_except_a_websocket_reaches_the_application(site):
+    for path, login, allowed in open_paths(site):
+        for protocols in ["h2c"], ["TLS/1.2"], ["websocket, h2c"], ["h2c", "websocket"], ["websocket", "h2c"]:
+            offer = ("Connection", "Upgrade"), *(("Upgrade", protocol) for protocol in protocols)
+            assert_within(allowed, send(site, path, *login, *offer))
+        assert send(site, path, *login, method="CONNECT") == []
+        assert send(site, path, *login, (":protocol", "h2c"), method="CONNECT") == []
+
+
+def test_no_other_spelling_of_a_path_reaches_the_application(site):
+    prefixes = "/", "/.", "/admin/..", "/admin/%2e%2e", "/admin%2f..", "/admin/..;", "/admin?", "/admin#/.."
+    suffixes = "admin", "/admin", "/../admin", "/%2e%2e/admin", "%2f..%2fadmin", ";/../admin", "#/../admin", "%0a", "."
+    for path, login, allowed in open_paths(site):
+        for spelling in path.upper(), *(each + path for each in prefixes), *(path + each for each in suffixes):
+            assert_within(allowed, send(site, spelling, *login))
+
+
+def test_only_the_address_that_a_trusted_balancer_appends_satisfies_a_binding(site):
+    site.proxy.grant("/office", binding={"networks": ["192.0.2.0/24"]})
+    for lines, is_in_office in (
+        (["192.0.2.7"], True),
+        (["198.51.100.9, 192.0.2.7"], True),
+        (["198.51.100.9", "192.0.2.7"], True),
+        (["192.0.2.7, 198.51.100.9"], False),
+        (["192.0.2.7", "198.51.100.9"], False),
+        ([], False),
+    ):
+        headers = *LOGIN, ("X-Real-IP", "192.0.2.8"), *(("X-Forwarded-For", line) for line in lines)
+        received = send(site, "/office", *headers)
+        assert len(received) == (2 if is_in_office and "balancer" in site.proxy.recipes else 0), lines
+        for request in received:
+            assert {value for meaning, value in interpretations(request) if meaning == "address"} == {"192.0.2.7"}
+        assert send(site, "/office", *headers, source="127.0.0.2") == []
+
+
+def test_a_revocation_succeeds_only_if_the_websocket_is_closed(site):
+    grant, client = site.proxy.grant("/stream/1"), site.connect()
+    headers = CREDENTIALS | WEBSOCKET | {"X-Forwarded-For": "192.0.2.7"}
+    assert site.get("/stream/1", headers.items(), client).status == 101
+    server = site.accept_stream()
+    assert is_flowing(client, server)
+    site.revoke(grant, 0 if site.proxy.closes_streams else conformance.EXIT_NOT_ENDED)
+    assert is_flowing(client, server) != site.proxy.closes_streams
+
+
+def test_haproxy_keeps_an_idle_websocket_beyond_its_other_timeouts():
+    haproxy = reverse_proxies.HAProxy
+    with contextlib.ExitStack() as stack:
+        site = Site(stack, haproxy.variant(changes={haproxy.file: {" 30s": " 5s"}}))
+        site.proxy.grant("/stream/1")
+        client = site.connect()
+        assert site.get("/stream/1", (CREDENTIALS | WEBSOCKET).items(), client).status == 101
+        time.sleep(7)
+        assert is_flowing(client, site.accept_stream())
+
+
+def test_every_recipe_has_a_test():
+    """test_envoy.py runs the recipes that only Envoy has."""
+    for example in EXAMPLES.values():
+        files = filter(lambda path: path.is_file(), (ROOT / example.file).parent.iterdir())
+        tags = {tag for file in files for tag in re.findall(r"(?m)^\s*#(\w+) ", file.read_text())}
+        assert tags == {*RECIPES, *(("tls", "certificates", "jwt") if example.name == "envoy" else ())}
