@@ -16,6 +16,7 @@
  * candidate retries after a random delay of one to three spreads. The spread doubles with each term that has no
  * leader. */
 #include "base/check.h"
+#include "base/minmax.h"
 #include "raft/consensus/consensus_internal.h"
 
 /* Delay between the hint that the leader has exited and the first candidate's election. The other followers may detect
@@ -136,10 +137,15 @@ static void evaluate_hint(struct consensus *core, int64_t now_ms)
     early->backoff_ms = early->backoff_ms < BACKOFF_MS_MAX / 2 ? early->backoff_ms * 2 : BACKOFF_MS_MAX;
 }
 
+/* libraft: a follower does not start an election while entries are being persisted. */
+static bool is_waiting_for_disk(const struct consensus *core)
+{
+    return core->raft.state == RAFT_FOLLOWER && core->raft.last_stored < tail_last(&core->tail);
+}
+
 static unsigned next_timeout(struct consensus *core)
 {
-    /* libraft: a follower does not start an election while entries are being persisted. */
-    if (core->raft.state == RAFT_FOLLOWER && core->raft.last_stored < tail_last(&core->tail))
+    if (is_waiting_for_disk(core))
         return core->early.delay_ms;
     uint32_t spread_ms = core->early.spread_ms, most_ms = core->raft.election_timeout;
     /* Terms without a winner suggest that elections take longer than estimated. */
@@ -160,6 +166,9 @@ void consensus_early_watch(struct consensus *core, int64_t now_ms)
         early->begun = true;
         early->hints.begun++;
     }
+    /* The window must outlast the pending syncs, or a whole election timeout would follow them. */
+    if (is_waiting_for_disk(core))
+        early->until_ms = max_i64(early->until_ms, now_ms + WINDOW_SPREADS * (int64_t)early->spread_ms);
     if (has_leader || now_ms >= early->until_ms) {
         /* libraft: a message from a leader restarts the timer but keeps its shortened duration, so restore a normal
          * one. */

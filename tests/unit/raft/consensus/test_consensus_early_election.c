@@ -111,7 +111,7 @@ Test(early_election, a_follower_that_detects_the_failure_late_does_not_delay_the
     }
 }
 
-Test(early_election, a_log_write_delays_an_election_only_for_its_duration)
+static void expect_election_after_sync(int64_t sync_ms)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture);
@@ -122,12 +122,38 @@ Test(early_election, a_log_write_delays_an_election_only_for_its_duration)
     fixture_run(fixture, 5);
     fixture_kill(old);
     tell_all(fixture, old);
-    fixture_run(fixture, 60);
+    fixture_run(fixture, sync_ms);
     expect_eq(fixture_status(a).state, REPLICA_FOLLOWER);
     expect_eq(fixture_status(b).state, REPLICA_FOLLOWER);
     a->hold_disk = b->hold_disk = false;
     fixture_run(fixture, 20);
     expect(fixture_status(a).state == REPLICA_LEADER || fixture_status(b).state == REPLICA_LEADER);
+    fixture_free(fixture);
+}
+
+Test(early_election, a_log_write_delays_an_election_only_for_its_duration)
+{
+    for (int64_t sync_ms = 60; sync_ms <= 660; sync_ms += 150)
+        expect_election_after_sync(sync_ms);
+}
+
+Test(early_election, a_wrong_hint_during_a_slow_log_write_causes_no_election)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture);
+    struct fixture_node *a = fixture_follower(fixture), *b = another_follower(fixture, a);
+    struct fixture_write write;
+    const uint64_t term = fixture_status(leader).term;
+    a->hold_disk = b->hold_disk = true;
+    fixture_write(leader, &write, 1, 1, 10000);
+    fixture_run(fixture, 5);
+    tell_all(fixture, leader);
+    fixture_run(fixture, 600);
+    a->hold_disk = b->hold_disk = false;
+    fixture_run(fixture, 1000);
+    expect_eq(taken(a) + taken(b), 2);
+    expect_eq(begun(fixture), 0);
+    expect_eq(fixture_status(fixture_leader(fixture)).term, term);
     fixture_free(fixture);
 }
 
