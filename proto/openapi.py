@@ -87,7 +87,9 @@ def message_schema(message, comments, path):
 def enum_schema(enum, comments, path):
     values = [(value.name, comments.of(*path, ENUM_VALUE, i)) for i, value in enumerate(enum.value)]
     text = [comments.of(*path)] + [f"{name}: {about}" for name, about in values if about]
-    return add_description({"type": "string", "enum": [name for name, _ in values]}, "\n\n".join(filter(None, text)))
+    # A later release may add values, which a client that is generated from a closed enum would reject.
+    known = {"type": "string", "enum": [name for name, _ in values]}
+    return add_description({"anyOf": [known, {"type": "string"}]}, "\n\n".join(filter(None, text)))
 
 
 def schemas_of(file, comments):
@@ -129,7 +131,7 @@ def build_operation(service, method, text, suffix=""):
 
 def path_item(service, method, text):
     message = {"application/json": {"schema": reference(method.input_type)}}
-    item = {"post": {**build_operation(service, method, text), "requestBody": {"content": message}}}
+    item = {"post": {**build_operation(service, method, text), "requestBody": {"required": True, "content": message}}}
     if method.server_streaming and method.options.idempotency_level == MethodOptions.NO_SIDE_EFFECTS:
         last = {
             "name": "Last-Event-ID",

@@ -135,7 +135,7 @@ components:
       type: object
       required: [connections]
       properties:
-        connections: { type: array, maxItems: 0 }
+        connections: { type: array, maxItems: 0, items: { $ref: "#/components/schemas/ConnectionName" } }
     Termination:
       type: object
       required: [connections, reason, detail, grant]

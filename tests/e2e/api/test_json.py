@@ -234,6 +234,16 @@ class Calls(unittest.TestCase):
         }
         self.assertEqual({tuple(path[1:].split("/")) for path in self.document["paths"]}, served)
 
+    def test_the_document_requires_request_bodies_and_accepts_new_enum_values(self):
+        self.assertEqual(
+            {item["post"]["requestBody"].get("required") for item in self.document["paths"].values()}, {True}
+        )
+        enums = [schema for schema in self.document["components"]["schemas"].values() if "properties" not in schema]
+        self.assertTrue(enums)
+        for schema in enums:
+            validator = jsonschema.Draft202012Validator(schema)
+            self.assertEqual([validator.is_valid(value) for value in ("OF_A_LATER_RELEASE", {})], [True, False])
+
     def test_responses_match_the_openapi_schema(self):
         grant = self.active("json/described")
         for user, method, message in (

@@ -479,6 +479,11 @@ class Conformance(ClusterCase):
         self.assert_streaming(bystanders, True)
 
 
+def test_the_java_classes_have_distinct_names(tmp_path):
+    run("protoc", f"-I{ROOT}/proto", f"--java_out={tmp_path}", *(ROOT / "proto/lapse/v1").glob("*.proto"))
+    assert (tmp_path / "lapse/v1/LockRequest.java").exists()
+
+
 class GeneratedGoClient(ClusterCase):
     def test_watch_delivers_a_revocation(self):
         schemas = (ROOT / "proto/lapse/v1").glob("*.proto")
