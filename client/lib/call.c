@@ -49,8 +49,9 @@ struct lapse_call {
     struct grpc_request *running;
     struct link_connection *connection;
     bool cancelled;
-    bool has_share;    /* This attempt has only half of the remaining time. */
-    bool perhaps_sent; /* An attempt may have reached a node, and that attempt's outcome is unknown. */
+    bool has_share;             /* This attempt has only half of the remaining time. */
+    bool perhaps_sent;          /* An attempt may have reached a node, and that attempt's outcome is unknown. */
+    bool has_undecided_attempt; /* An earlier attempt may still take effect: its node has not rejected it. */
     uint32_t timeout_ms;
     void *result;                  /* The decoded output, or NULL. */
     struct lapse_error last_error; /* The latest transient failure or decoding error. */
@@ -96,9 +97,41 @@ static void notify_observer(const struct lapse_call *call, enum lapse_code code)
         client->on_call_end(client->on_call_end_arg, &end);
 }
 
+/* Returns whether the method is a write that can create or restore access. The exceptions correspond to
+ * command_only_ends_access in the store. */
+static bool may_restore_access(const struct call_method *method)
+{
+    static const char *const only_ending[] = {"/lapse.v1.Grants/Deny",          "/lapse.v1.Grants/Cancel",
+                                              "/lapse.v1.Grants/Complete",      "/lapse.v1.Grants/Revoke",
+                                              "/lapse.v1.Grants/BulkRevoke",    "/lapse.v1.Grants/RevokeAndFollow",
+                                              "/lapse.v1.Locks/Lock",           "/lapse.v1.Locks/Offboard",
+                                              "/lapse.v1.Logins/LogOut",        "/lapse.v1.Enforcement/EndSession",
+                                              "/lapse.v1.Eligibilities/Remove", "/lapse.v1.Lifecycle/Confirm"};
+    for (size_t i = 0; i < ARRAY_LEN(only_ending); i++)
+        if (strcmp(method->path, only_ending[i]) == 0)
+            return false;
+    return method->request_id_offset != CALL_NO_REQUEST_ID;
+}
+
+/* Returns whether the caller would conclude from this error that nothing was changed. */
+static bool is_refusal(const struct lapse_error *error)
+{
+    return error->code != LAPSE_OK && error->code != LAPSE_CANCELLED && error->code != LAPSE_DEADLINE_EXCEEDED &&
+           !client_is_transient(error->code) && !error_has_outcome(error);
+}
+
 static void finish_call(struct lapse_call *call, const struct lapse_error *error)
 {
     struct lapse_client *client = call->client;
+    struct lapse_error unknown;
+    /* The cluster does not remember refusals, so the refusal of a retry does not decide an earlier attempt. */
+    if (call->has_undecided_attempt && is_refusal(error) && may_restore_access(call->method)) {
+        (void)lapse_fail(&unknown, LAPSE_UNKNOWN,
+                         "the outcome is unknown, because an unanswered attempt may still take effect. Its retry was "
+                         "refused with %s: %s",
+                         lapse_code_name(error->code), error->message);
+        error = &unknown;
+    }
     notify_observer(call, error->code);
     CHECK(!call->pending.waiting && call->running == NULL && !atomic_load(&call->done));
     atomic_store(&call->done, true);
@@ -246,6 +279,9 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     struct lapse_client *client = call->client;
     if (grpc_request_id(request) != NULL)
         (void)snprintf(call->id, sizeof call->id, "%s", grpc_request_id(request));
+    /* Each response of a node has a request ID, which distinguishes its UNAVAILABLE from a lost connection. */
+    const bool is_undecided =
+        sent && (grpc_request_id(request) == NULL || code == LAPSE_UNKNOWN || code == LAPSE_DEADLINE_EXCEEDED);
     if (code == LAPSE_DEADLINE_EXCEEDED && call->has_share)
         code = LAPSE_UNAVAILABLE; /* Time remains to try another node. */
     if (is_legacy_leader_error(code, message))
@@ -260,6 +296,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     /* Every call is idempotent: writes have a request_id, and membership changes specify their desired result. */
     if (!call->cancelled && !call->client->ending && !is_partial_stream(call) && client_is_transient(code)) {
         (void)lapse_fail(&call->last_error, code, "%s: %s", link_connection_endpoint(call->connection), message);
+        call->has_undecided_attempt = call->has_undecided_attempt || is_undecided;
         client_retry(client, &call->pending, call->connection);
     } else {
         finish_attempt(call, request, code, message);

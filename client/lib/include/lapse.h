@@ -137,7 +137,7 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE]);
  * lapse_types.h documents the arguments and results.
  *
  * If a node fails or is unavailable, the client retries at another node until the timeout. A write is applied at most
- * once, because the cluster remembers its request_id for ten minutes and replays the first outcome. The client
+ * once, because the cluster remembers the request_id of a success for ten minutes and replays its outcome. The client
  * generates the request_id if it is empty. Set it yourself to be able to retry after DEADLINE_EXCEEDED.
  *
  * Every call can fail with these codes:
@@ -149,6 +149,8 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE]);
  *   ALREADY_EXISTS        The request_id was used for a different write.
  *   RESOURCE_EXHAUSTED    `calls_max` or a limit of the cluster was reached.
  *   DEADLINE_EXCEEDED     The timeout has passed. A write may or may not have been applied.
+ *   UNKNOWN               A retry was refused, but an unanswered attempt may still take effect. The message has the
+ *                         refusal. A write that can only end access returns the refusal itself.
  *   FAILED_PRECONDITION   The function was called from a callback.
  *   CANCELLED             The client is being freed.
  *   INTERNAL              The node's response is malformed.

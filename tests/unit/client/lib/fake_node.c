@@ -401,6 +401,7 @@ static const struct grpc_method methods[] = {
     {.path = "/lapse.v1.Grants/Get", .on_message = on_get, .on_close = on_call_close},
     {.path = "/lapse.v1.Grants/Request", .on_message = on_request, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/TransferLeadership", .on_message = on_transfer, .on_close = on_call_close},
+    {.path = "/lapse.v1.Locks/Unlock", .on_message = on_transfer, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/ListMembers", .on_message = on_list_members, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/Backup", .on_message = on_backup, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/Standby", .on_message = on_standby, .on_close = on_standby_close},

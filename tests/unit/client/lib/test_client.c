@@ -384,6 +384,37 @@ Test(client, a_write_with_a_lost_response_is_retried_and_applied_once)
     fake_cluster_free(cluster);
 }
 
+Test(client, a_refused_retry_has_an_unknown_outcome_if_an_earlier_attempt_may_still_restore_access)
+{
+    static const struct {
+        const char *path;
+        enum fake_mode first;
+        enum lapse_code expected;
+    } cases[] = {{"/lapse.v1.Locks/Unlock", FAKE_HANGS_UP, LAPSE_UNKNOWN},
+                 {"/lapse.v1.Locks/Unlock", FAKE_FAILS, LAPSE_UNKNOWN},
+                 {"/lapse.v1.Locks/Unlock", FAKE_UNAVAILABLE, LAPSE_PERMISSION_DENIED},
+                 {"/lapse.v1.Grants/Revoke", FAKE_HANGS_UP, LAPSE_PERMISSION_DENIED}};
+    struct fake_cluster *cluster = fake_cluster_new();
+    struct fake_node *first = fake_node_start(cluster, 0);
+    fake_node_set_mode(fake_node_start(cluster, 0), FAKE_REFUSES);
+    cluster->failure = (struct fake_failure){LAPSE_DEADLINE_EXCEEDED, "the attempt timed out"};
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        const struct call_method method = {cases[i].path, &call_message_codec, &call_message_codec,
+                                           CALL_MESSAGE_REQUEST_ID};
+        fake_node_set_mode(first, cases[i].first);
+        for (const uint32_t n_calls = fake_node_calls(first); fake_node_calls(first) == n_calls;) {
+            struct lapse_client *client = connect_to(cluster, fake_endpoints(cluster));
+            struct lapse_error error;
+            expect_not(lapse_is_ok(call_blocking(client, &method, NULL, LONG_MS, NULL, &error)));
+            expect_eq(error.code, fake_node_calls(first) == n_calls ? LAPSE_PERMISSION_DENIED : cases[i].expected,
+                      "case %zu", i);
+            expect(strstr(error.message, "you lack the role operator") != NULL, "%s", error.message);
+            lapse_client_free(client);
+        }
+    }
+    fake_cluster_free(cluster);
+}
+
 Test(client, a_call_fails_over_when_a_node_is_unavailable)
 {
     struct fake_cluster *cluster = fake_cluster_new();
