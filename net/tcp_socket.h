@@ -1,5 +1,6 @@
-/* Sets how soon the kernel closes a TCP connection whose peer does not respond. Errors are ignored, because the socket
- * may have been closed already. The keepalive settings take effect only if SO_KEEPALIVE is set. */
+/* Sets how soon the kernel closes a TCP connection whose peer does not respond, and measures the age of input.
+ * Errors are ignored, because the socket may have been closed already. The keepalive settings take effect only if
+ * SO_KEEPALIVE is set. */
 #ifndef LAPSE_NET_TCP_SOCKET_H
 #define LAPSE_NET_TCP_SOCKET_H
 
@@ -11,5 +12,8 @@ void tcp_socket_set_timeout(int fd, uint32_t probe_after_ms, uint32_t timeout_ms
 /* Lets the peer leave its input unread for any time. It removes the timeout, which closes such a connection even though
  * the peer acknowledges every window probe. A dead peer of an idle connection is detected within two minutes. */
 void tcp_socket_allow_backpressure(int fd);
+/* Returns a lower bound of the time since the kernel last received data. Returns -1 if it has received none, or after
+ * an error. */
+int64_t tcp_socket_input_age_ms(int fd);
 
 #endif

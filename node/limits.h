@@ -33,6 +33,9 @@
 #define LIMIT_WRITES_PER_SECOND_MIN 1000u
 /* Maximum time for which a write waits for its principal's rate. It is below LIMIT_COMMAND_AGE_MS. */
 #define LIMIT_WRITE_WAIT_MS 60000
+/* Time for which an edge's confirmation that the caller of a write is waiting stays valid (node/edge/callers.h). An
+ * edge that has not run for longer counts as paused. */
+#define LIMIT_CALLER_CONFIRMATION_MS 100
 /* After a disk's free space has halved, a principal is rejected if its recent events exceed the earlier free space
  * divided by this number. The margin covers the Raft log, the snapshots and the indexes of the audit database. */
 #define LIMIT_DISK_SHARE 32u

@@ -54,6 +54,9 @@ enum command_flag {
     CMD_KEY_NEEDS_EVENT = 1 << 7,    /* Its request key is remembered only if it has emitted an event. */
     CMD_OPTIONAL_GRANT = 1 << 8,     /* Its field `grant` may be zero. */
     CMD_LARGE_OBJECT = 1 << 9,       /* Its object may exceed LIMIT_OBJECT_BYTES. */
+    /* Can do nothing but end access, so it cannot undo a later command if it is applied late. Removing a role, a policy
+     * or a group member does not qualify, because it can lift a restriction. Use command_only_ends_access. */
+    CMD_ONLY_ENDS = 1 << 10,
 };
 
 struct command_spec {
@@ -73,5 +76,7 @@ struct command_spec {
 const struct command_spec *command_spec_of(enum command_type type);
 /* Returns the resources that a decoded command requires in the store's current state. */
 enum command_needs command_needs_of(const struct store *store, const struct command *command);
+/* Returns whether a decoded command can do nothing but end access. For some commands, that depends on the content. */
+bool command_only_ends_access(const struct store *store, const struct command *command);
 
 #endif

@@ -590,6 +590,11 @@ int64_t grpc_call_remaining_ms(const struct grpc_call *call)
     return left_ms > 0 ? left_ms : 0;
 }
 
+int64_t grpc_call_timeout_ms(const struct grpc_call *call)
+{
+    return call->deadline_ms == INT64_MAX ? INT64_MAX : call->deadline_ms - call->begun_ms;
+}
+
 bool grpc_call_is_flagged(const struct grpc_call *call)
 {
     return call->flagged;

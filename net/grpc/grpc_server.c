@@ -348,6 +348,11 @@ uint32_t grpc_connection_calls(const struct grpc_connection *connection)
     return connection->n_calls;
 }
 
+bool grpc_connection_is_caught_up(const struct grpc_connection *connection)
+{
+    return connection->h2.state == H2_OPEN && connection->h2.input.len == 0;
+}
+
 size_t grpc_connection_memory(const struct grpc_connection *connection)
 {
     return connection->call_bytes + connection->h2.session_bytes + connection->h2.input.capacity;

@@ -91,6 +91,9 @@ const struct stream_peer *grpc_connection_peer(const struct grpc_connection *con
  * on_close. */
 struct stream *grpc_connection_stream(const struct grpc_connection *connection);
 uint32_t grpc_connection_calls(const struct grpc_connection *connection);
+/* Returns whether the connection is open and has processed all input from its stream. Call it outside the connection's
+ * callbacks. */
+bool grpc_connection_is_caught_up(const struct grpc_connection *connection);
 /* Returns the size in bytes of the connection's calls, their buffers and the state of HTTP/2, without the stream. */
 size_t grpc_connection_memory(const struct grpc_connection *connection);
 /* Sets whether the connection's frames and output are processed without waiting for a turn (base/turns.h). */
@@ -104,6 +107,8 @@ struct grpc_connection *grpc_call_connection(const struct grpc_call *call);
 /* Returns the time until the call's deadline, or INT64_MAX if it has none. At the deadline, the call fails
  * automatically with DEADLINE_EXCEEDED. */
 int64_t grpc_call_remaining_ms(const struct grpc_call *call);
+/* Returns the timeout that the client has set, or INT64_MAX. */
+int64_t grpc_call_timeout_ms(const struct grpc_call *call);
 bool grpc_call_is_flagged(const struct grpc_call *call);
 /* Estimates the memory for a response message of `message_size` bytes, which is larger for plain HTTP. */
 uint64_t grpc_call_response_size(const struct grpc_call *call, uint64_t message_size);

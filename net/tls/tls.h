@@ -172,6 +172,12 @@ void tls_stream_probe_after(struct stream *stream, uint32_t ms);
 /* Returns the socket, for queries to the kernel. The stream still owns it. While the stream connects, this is the
  * socket of the oldest attempt in progress. While it resolves a name, this is -1. */
 int tls_stream_socket(const struct stream *stream);
+/* Returns whether the stream is open and has passed all input to its owner, including the input in its socket. Call it
+ * outside the stream's callbacks. It makes a system call. */
+bool tls_stream_is_caught_up(const struct stream *stream);
+/* Returns a lower bound of the time since the kernel last received data for the stream, or -1 if it has received none.
+ * It makes a system call. */
+int64_t tls_stream_input_age_ms(const struct stream *stream);
 
 /* Marks the peer of an open, accepted stream as known. The stream no longer counts against `pending_max`, and the owner
  * must apply its own limits to it. */

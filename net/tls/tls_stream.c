@@ -10,6 +10,7 @@
 #include "net/tls/tls_internal.h"
 
 #include <linux/sock_diag.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +18,7 @@
 #include <openssl/err.h>
 
 #include "base/clock.h"
+#include "net/tcp_socket.h"
 
 /* Default timeout for the peer's FIN after this side has sent its own. */
 #define LINGER_MS 1000
@@ -763,6 +765,18 @@ int tls_stream_socket(const struct stream *stream)
         return tls_dial_socket(tls->dial);
     (void)uv_fileno((const uv_handle_t *)&tls->tcp, &fd);
     return fd;
+}
+
+bool tls_stream_is_caught_up(const struct stream *stream)
+{
+    const struct tls_stream *tls = (const struct tls_stream *)stream;
+    struct pollfd socket = {.fd = tls_stream_socket(stream), .events = POLLIN};
+    return tls->state == TLS_OPEN && tls->held.len == 0 && tls->end == 0 && poll(&socket, 1, 0) == 0;
+}
+
+int64_t tls_stream_input_age_ms(const struct stream *stream)
+{
+    return tcp_socket_input_age_ms(tls_stream_socket(stream));
 }
 
 struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity, const struct tls_settings *settings,

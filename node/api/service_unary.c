@@ -20,6 +20,7 @@ struct unary_call {
     struct admission *admission;
     /* The caller's entry in the admission table. The call counts as in flight until this struct is freed. */
     struct admission_entry *entry;
+    struct caller caller;
 };
 
 lapse_result service_normalize_write(const struct grpc_call *call, struct slice request, struct buf *canonical,
@@ -59,6 +60,7 @@ static void release_call(struct unary_call *call)
 static void refuse_call(struct unary_call *call, struct core_call *core, const struct lapse_error *error)
 {
     edge_log_call(core, error);
+    callers_remove(&call->caller);
     core_call_free(core);
     call->core = NULL;
     grpc_call_finish(call->grpc, error->code, error->message);
@@ -78,6 +80,7 @@ static void on_core_response(struct core_call *core)
 {
     struct unary_call *call = core->owner;
     CHECK(call->core == core);
+    callers_remove(&call->caller);
     core_call_limit_response(core); /* Earlier responses may have grown in their conversion to JSON. */
     edge_log_call(core, &core->error);
     if (call->grpc != NULL) {
@@ -134,15 +137,20 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
         return;
     }
     call->core = core;
+    if (!core->open_ended)
+        core->deadline_us = core->requested_us + core->timeout_ms * 1000;
+    if (core->write.command.len > 0)
+        callers_add(&call->caller, grpc, core);
     submit_call(call, edge);
 }
 
-/* A call that waits for a barrier is abandoned. Any other call stays in flight until the core has completed it. */
+/* An abandoned call stays in flight until the core has completed it. */
 void unary_on_close(struct grpc_call *grpc)
 {
     struct unary_call *call = grpc_call_data(grpc);
     if (call->core != NULL)
         core_call_abandon(call->core);
+    callers_remove(&call->caller);
     call->grpc = NULL;
     release_call(call);
 }

@@ -5,7 +5,8 @@
  *                   |--> linearizable: replica_read --> on_read --+                     |--> core_call_respond
  *                   '--> other operations ------------------------+--> row.begin -------+
  *
- * A call waits for its caller's turn (base/turns.h) after core_call_run, and again after on_read.
+ * A call waits for its caller's turn (base/turns.h) after core_call_run, and again after on_read. After
+ * each wait, it is discarded if its caller no longer waits (docs/design/replication.md#late-writes).
  *
  * Responses are encoded directly from the store with base/wire.h, so that the core loop fills no generated struct of
  * many kilobytes. Field numbers are those of proto/lapse/v1. The end-to-end tests decode every response with generated
@@ -14,6 +15,7 @@
 #include "base/clock.h"
 #include "base/drift.h"
 #include "base/minmax.h"
+#include "net/connection_limiter.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_refusals.h"
 #include "node/limits.h"
@@ -43,6 +45,59 @@ void core_call_refuse(struct core_call *call, enum lapse_code code, const char *
 {
     (void)lapse_fail(&call->error, code, "%s", message);
     core_call_respond(call);
+}
+
+/* --- Callers that no longer wait ---------------------------------------------------------------------------------- */
+
+bool core_call_check_awaited(struct core_call *call)
+{
+    const struct limited_connection *http = call->write.http_connection;
+    if (call->write.only_ends_access)
+        return true;
+    if (clock_boot_us() >= call->deadline_us)
+        (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
+                         "the call's deadline passed while it waited at this node");
+    else if (atomic_load(&call->is_abandoned) || (http != NULL && !limited_connection_is_open(http)))
+        (void)lapse_fail(&call->error, LAPSE_CANCELLED, "the client cancelled the request");
+    else
+        return true;
+    return false;
+}
+
+int64_t core_call_remaining_ms(const struct core_call *call)
+{
+    if (call->write.only_ends_access)
+        return call->timeout_ms;
+    return min_i64(call->timeout_ms, max_i64((call->deadline_us - clock_boot_us()) / 1000, 0) + 1);
+}
+
+enum replica_caller core_call_check_caller(struct replica_write *proposal)
+{
+    struct core_call *call = proposal->owner;
+    struct core_write *write = &call->write;
+    if (!core_call_check_awaited(call))
+        return REPLICA_CALLER_GONE;
+    if (!write->needs_confirmation || write->only_ends_access)
+        return REPLICA_CALLER_WAITING;
+    /* A held write accepts any later confirmation, so that it proceeds even if both loops are always slow. */
+    const int64_t confirmed_us = atomic_load(&write->confirmed_us), now_us = clock_boot_us();
+    if (now_us - confirmed_us <= LIMIT_CALLER_CONFIRMATION_MS * 1000ll ||
+        (write->held_us != 0 && confirmed_us >= write->held_us)) {
+        write->held_us = 0;
+        return REPLICA_CALLER_WAITING;
+    }
+    if (write->held_us == 0)
+        write->held_us = now_us;
+    return REPLICA_CALLER_UNCONFIRMED;
+}
+
+/* Completes the call and returns true if its caller no longer waits. */
+static bool discard_if_not_awaited(struct core_call *call)
+{
+    if (core_call_check_awaited(call))
+        return false;
+    core_call_respond(call);
+    return true;
 }
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
@@ -114,8 +169,11 @@ static struct replica_write *prepare_proposal(struct core_call *call)
     struct core_write *write = &call->write;
     CHECK(core_ops[call->op].on_written != NULL);
     write->begun_us = clock_boot_us();
-    write->proposal = (struct replica_write){
-        .done = on_write_done, .owner = call, .repeat_only = write->repeat_only, .received_us = call->requested_us};
+    write->proposal = (struct replica_write){.done = on_write_done,
+                                             .owner = call,
+                                             .repeat_only = write->repeat_only,
+                                             .received_us = call->requested_us,
+                                             .check_caller = core_call_check_caller};
     return &write->proposal;
 }
 
@@ -123,7 +181,7 @@ void core_call_propose(struct core_call *call)
 {
     metric_add(METRIC_WRITES, 1);
     replica_write_encoded(call->core->replica, prepare_proposal(call), buf_slice(&call->write.command),
-                          call->timeout_ms);
+                          core_call_remaining_ms(call));
 }
 
 void core_call_write_as(struct core_call *call, struct slice principal)
@@ -131,7 +189,7 @@ void core_call_write_as(struct core_call *call, struct slice principal)
     struct command command;
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     command.principal = principal;
-    replica_write(call->core->replica, prepare_proposal(call), &command, call->timeout_ms);
+    replica_write(call->core->replica, prepare_proposal(call), &command, core_call_remaining_ms(call));
 }
 
 /* --- Dispatch ----------------------------------------------------------------------------------------------------- */
@@ -171,6 +229,8 @@ int64_t core_call_current_time(const struct core_call *call)
 void core_call_run_now(struct core_call *call)
 {
     const struct core_op_spec *op = &core_ops[call->op];
+    if (op->is_long && discard_if_not_awaited(call))
+        return;
     core_call_set_now(call, call->time_ms);
     core_call_look_up_caller(call);
     if (has_old_names(call))
@@ -236,6 +296,8 @@ static void refuse_without_quorum(struct core_call *call)
 
 static void continue_after_read(struct core_call *call)
 {
+    if (discard_if_not_awaited(call))
+        return;
     if (call->core->closing)
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
     else if (core_ops[call->op].begin != NULL)
@@ -267,18 +329,25 @@ static void on_read(struct replica_read *read, lapse_result result, int64_t time
 
 static void begin_read(struct core_call *call)
 {
+    const int64_t timeout_ms = core_call_remaining_ms(call);
     metric_add(METRIC_READS, 1);
     call->read = (struct replica_read){.done = on_read, .owner = call};
     if (call->awaits_reports) {
         call->read.whole_log = true;
-        call->read.whole_log_until_us = clock_boot_us() + min_i64(call->timeout_ms / 2, LIMIT_REPORTS_READ_MS) * 1000;
+        call->read.whole_log_until_us = clock_boot_us() + min_i64(timeout_ms / 2, LIMIT_REPORTS_READ_MS) * 1000;
     }
-    replica_read(call->core->replica, &call->read, call->timeout_ms);
+    replica_read(call->core->replica, &call->read, timeout_ms);
 }
 
 static void dispatch_call(struct core_call *call)
 {
     const struct core_op_spec *op = &core_ops[call->op];
+    struct command command;
+    call->write.only_ends_access = call->write.command.len > 0 &&
+                                   lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)) &&
+                                   command_only_ends_access(core_call_store(call), &command);
+    if (discard_if_not_awaited(call))
+        return;
     if (call->core->closing) {
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;

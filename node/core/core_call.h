@@ -16,11 +16,18 @@
 #include "raft/replica/replica.h"
 
 struct core_string;
+struct limited_connection;
 
 /* The command of an operation that writes, and its outcome. A call writes at most once. */
 struct core_write {
     struct buf command; /* The encoded command. Its request key is always set. */
     bool repeat_only;   /* The command must not enter the log (see struct replica_write). */
+
+    /* The evidence that the caller is still waiting. A write that the node or an enforcement point's stream has issued
+     * needs none. */
+    bool needs_confirmation;                          /* An edge renews `confirmed_us` (node/edge/callers.h). */
+    _Atomic(int64_t) confirmed_us;                    /* Boot time, or 0. */
+    const struct limited_connection *http_connection; /* A suspended HTTP/1.1 connection that must be open, or NULL. */
 
     uint64_t revision;     /* The revision that the call wrote, even if it failed later. 0 if it changed nothing. */
     struct grant_id grant; /* The grant that the command concerns, or zero. */
@@ -32,6 +39,8 @@ struct core_write {
     struct write_ticket ticket;
     struct replica_write proposal;
     int64_t begun_us;
+    int64_t held_us;       /* Boot time since which the write has waited for a confirmation, or 0. */
+    bool only_ends_access; /* The write proceeds even if its caller no longer waits. */
 };
 
 struct core_call {
@@ -54,8 +63,9 @@ struct core_call {
     char request_id[LIMIT_REQUEST_ID + 1]; /* Identifies the call to its caller and in the log. */
     int64_t requested_us;                  /* Boot time at which the node received the call. */
     int64_t timeout_ms;
-    bool open_ended; /* The caller has set no deadline. */
-    bool stale;      /* A read may be served from this node's store without a quorum. */
+    int64_t deadline_us; /* Boot time by which the caller of a unary method has timed out, or INT64_MAX. */
+    bool open_ended;     /* The caller has set no deadline. */
+    bool stale;          /* A read may be served from this node's store without a quorum. */
     /* A read runs after the reports that have reached the leader are applied, or after LIMIT_REPORTS_READ_MS. That
      * can take a commit, so only the first call of a listing or a stream sets it. */
     bool awaits_reports;
@@ -98,8 +108,8 @@ uint8_t *core_call_alloc(struct core_call *call, size_t len);
 /* Copies a string into memory owned by the call. Returns an empty slice for an empty string. */
 struct slice core_call_keep(struct core_call *call, struct slice string);
 
-/* Marks a submitted, incomplete call as no longer awaited. A call that waits for a barrier or for its write rate
- * completes with CANCELLED, and any other call continues. Any thread. */
+/* Marks a submitted, incomplete call as no longer awaited. It fails at the end of its current wait for a turn, a share
+ * or a leader, unless its command can only end access. A wait for a barrier completes with CANCELLED. Any thread. */
 void core_call_abandon(struct core_call *call);
 
 /* Returns the login key as commands and the store expect it. It is empty if the certificate belongs to no login. */

@@ -20,6 +20,7 @@ struct core_call *core_call_new(enum core_op op, const char *principal, int64_t 
     call->own = &none;
     call->op = op;
     call->timeout_ms = timeout_ms;
+    call->deadline_us = INT64_MAX;
     (void)snprintf(call->principal, sizeof call->principal, "%s", principal);
     buf_init(&call->write.command, LIMIT_COMMAND_BYTES);
     buf_init(&call->response, LIMIT_MESSAGE_OUT);

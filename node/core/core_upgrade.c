@@ -113,8 +113,12 @@ void core_upgrade(struct core_call *call)
         core_upgrade_check(call->core);
         /* Only this node has verified that the others support the level, so the write must not be forwarded to a new
          * leader. */
-        call->write.proposal = (struct replica_write){.done = on_raised, .owner = call, .leader_only = true};
+        call->write.proposal = (struct replica_write){.done = on_raised,
+                                                      .owner = call,
+                                                      .leader_only = true,
+                                                      .received_us = call->requested_us,
+                                                      .check_caller = core_call_check_caller};
         replica_write_encoded(call->core->replica, &call->write.proposal, buf_slice(&call->write.command),
-                              call->timeout_ms);
+                              core_call_remaining_ms(call));
     }
 }

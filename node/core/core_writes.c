@@ -139,6 +139,7 @@ void core_writes_submit(struct core_call *call)
         set_rate_error(call);
         fail_call(call);
     } else {
+        call->timeout_ms = core_call_remaining_ms(call);
         enqueue_call(call);
     }
 }
@@ -151,9 +152,9 @@ static bool check_waiting_call(struct core_call *call, int64_t now_us)
     const int64_t timeout_ms =
         call->open_ended ? INT64_MAX : call->timeout_ms - min_i64(call->timeout_ms / 2, DEADLINE_MARGIN_MS);
     call->write.waited_ms = (now_us - call->write.ticket.queued_us + 999) / 1000;
-    if (atomic_load_explicit(&call->is_abandoned, memory_order_relaxed))
-        (void)lapse_fail(&call->error, LAPSE_CANCELLED, "the client cancelled the request");
-    else if (call->core->closing)
+    if (!core_call_check_awaited(call))
+        return false;
+    if (call->core->closing)
         (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
     else if (!core_has_quorum(call->core))
         (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node has no quorum: use another node");
@@ -253,8 +254,9 @@ void core_writes_finish(struct core_call *call, const struct store_outcome *outc
         return;
     write_account_release(ticket->account, ticket->kind, ticket->estimate_bytes);
     /* A write that has timed out may still be applied, so short deadlines must not release the estimate. A rejected
-     * write usually stays out of the log, but has been evaluated twice. */
-    if (outcome->error.code != LAPSE_OK) {
+     * write that has stayed out of the log has been evaluated twice. core_writes_on_applied has charged the others. */
+    if (outcome->error.code == LAPSE_UNKNOWN ||
+        (outcome->error.code != LAPSE_OK && !call->write.proposal.was_applied)) {
         const struct write_size size = {.link_bytes =
                                             outcome->error.code == LAPSE_UNKNOWN ? ticket->estimate_bytes : 0};
         write_shares_charge(&call->core->writes.shares, ticket->account, ticket->kind, &size, clock_boot_us());

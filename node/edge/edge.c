@@ -297,6 +297,7 @@ static bool on_accept(void *arg, struct stream *stream, const char *address)
     struct edge_connection *connection = mem_calloc(1, sizeof *connection);
     connection->edge = edge;
     connection->verified = edge->identities;
+    connection->n_pauses = edge->callers.n_pauses;
     LIST_INSERT_HEAD(&edge->connections, connection, link);
     connection->grpc =
         grpc_serve(edge->loop, stream, edge->methods, edge->n_methods, NULL, &server_handler, connection);
@@ -317,6 +318,7 @@ static void on_tick(uv_timer_t *timer)
     struct edge *edge = timer->data;
     int64_t now_ms = clock_boot_ms();
     liveness_record("edge", now_ms);
+    callers_confirm(edge);
     subscription_scheduler_tick(&edge->scheduler, now_ms);
     snapshot_slots_update(&edge->snapshot_slots, clock_boot_us());
     edge_slots_recheck(edge);
@@ -379,6 +381,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     subscription_scheduler_open(edge);
     snapshot_slots_init(&edge->snapshot_slots, &subscription_slots_io);
     standby_open(edge);
+    callers_open(edge);
     report_batch_open(edge);
     CHECK(async_notify_init(&edge->ring_wake, edge->loop, on_ring_wake));
     CHECK(uv_timer_init(edge->loop, &edge->tick) == 0);
@@ -443,6 +446,7 @@ void edge_close(struct edge *edge)
     tls_turns_release(edge->turns);
     subscription_scheduler_close(edge);
     standby_close(edge);
+    callers_close(edge);
     report_batch_close(edge);
     health_free(edge->health);
     async_notify_close(&edge->ring_wake, NULL);

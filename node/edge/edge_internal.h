@@ -4,6 +4,7 @@
 
 #include "base/fair_queue.h"
 #include "net/http2/h2_budget.h"
+#include "node/edge/callers.h"
 #include "node/edge/edge.h"
 #include "node/edge/report_batch.h"
 #include "node/edge/snapshot_slots.h"
@@ -51,6 +52,9 @@ struct edge_connection {
     bool has_second_stream; /* The connection carries an enforcement point's second stream. */
     uint32_t point_streams; /* Number of open streams of authorized enforcement points. */
     struct memory_charge memory; /* edge_memory.c */
+    /* callers.c */
+    uint64_t n_pauses; /* The number of the edge's pauses whose input this connection has processed. */
+    int64_t polled_us;
     /* edge_slots.c */
     enum slot_kind slot_kind;
     struct core_call *role_lookup; /* The pending lookup of the principal's roles, or NULL. */
@@ -91,6 +95,7 @@ struct edge {
     struct subscription_scheduler scheduler; /* Watches and enforcement points. */
     struct snapshot_slots snapshot_slots;
     struct standby_table standbys;
+    struct callers callers;
     struct point_window windows[POINT_PATHS];
     struct report_batch reports;
     struct h2_budget refusals; /* Rate limit on the refusals that all points report. */

@@ -294,7 +294,7 @@ static bool add_forwarded_commands(struct replica *replica, enum write_lane lane
 static bool add_local_commands(struct replica *replica, enum write_lane lane, struct entry_writer *writer)
 {
     struct replica_write *write;
-    while ((write = TAILQ_FIRST(&replica->writes.lists[WRITE_UNSENT + lane])) != NULL) {
+    while ((write = replica_writes_select(replica, lane)) != NULL) {
         struct entry_item item = {replica->options.node_id, write->sequence, buf_slice(&write->command)};
         if (!add_within_share(replica, writer, lane, item))
             return false;

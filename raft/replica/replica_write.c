@@ -36,6 +36,8 @@
 /* Delay before a write is resent after a node has refused it because that node is not the leader. An immediate retry
  * would be refused again. */
 #define REFUSED_RETRY_US (20ll * 1000)
+/* Interval at which the caller of a HELD write is checked again. */
+#define HOLD_US 1000
 
 /* --- Lists and lookup --------------------------------------------------------------------------------------------- */
 
@@ -53,6 +55,13 @@ static void unlink_write(struct replica_writes *writes, struct replica_write *wr
 static enum write_stage unsent_stage(const struct replica_write *write)
 {
     return (enum write_stage)(WRITE_UNSENT + write->lane);
+}
+
+static void requeue_write(struct replica_writes *writes, struct replica_write *write)
+{
+    unlink_write(writes, write);
+    write->stage = (uint8_t)unsent_stage(write);
+    TAILQ_INSERT_HEAD(&writes->lists[write->stage], write, link);
 }
 
 static void register_write(struct replica_writes *writes, struct replica_write *write)
@@ -194,6 +203,7 @@ static void begin_write(struct replica *replica, struct replica_write *write, la
     write->deadline_us = replica_deadline_us(replica, timeout_ms);
     write->resend_us = INT64_MAX;
     write->attempts = 0;
+    write->was_applied = false;
     write->has_key = command_has_key(buf_slice(&write->command));
     write->outcome = (struct store_outcome){.revision = store_revision(replica->store)};
     lapse_result admitted = admit_write(replica, write, encoded, &command);
@@ -239,12 +249,40 @@ void replica_write_encoded(struct replica *replica, struct replica_write *write,
 
 /* --- Sending ------------------------------------------------------------------------------------------------------ */
 
+struct replica_write *replica_writes_select(struct replica *replica, enum write_lane lane)
+{
+    struct replica_writes *writes = &replica->writes;
+    struct replica_write *write;
+    while ((write = TAILQ_FIRST(&writes->lists[WRITE_UNSENT + lane])) != NULL && write->check_caller != NULL) {
+        switch (write->check_caller(write)) {
+        case REPLICA_CALLER_WAITING:
+            return write;
+        case REPLICA_CALLER_UNCONFIRMED:
+            unlink_write(writes, write);
+            link_last(writes, write, WRITE_HELD);
+            schedule_by(writes, replica->now.boot_us + HOLD_US);
+            break;
+        case REPLICA_CALLER_GONE:
+            fail_write(writes, write, "the caller cancelled the request, disconnected or timed out");
+            break;
+        }
+    }
+    return write;
+}
+
+/* Returns the HELD writes to the front of their lanes, in their previous order. */
+static void release_held_writes(struct replica_writes *writes)
+{
+    while (!TAILQ_EMPTY(&writes->lists[WRITE_HELD]))
+        requeue_write(writes, TAILQ_LAST(&writes->lists[WRITE_HELD], write_list));
+}
+
 /* Returns the next write to send, or NULL. */
-static struct replica_write *next_unsent(const struct replica *replica)
+static struct replica_write *next_unsent(struct replica *replica)
 {
     struct replica_write *write = NULL;
     for (int lane = 0; lane < LANES && write == NULL; lane++)
-        write = TAILQ_FIRST(&replica->writes.lists[WRITE_UNSENT + lane]);
+        write = replica_writes_select(replica, (enum write_lane)lane);
     return write;
 }
 
@@ -295,7 +333,10 @@ void replica_write_applied(struct replica *replica, uint64_t sequence, const str
 {
     struct replica_write *write = find_write(&replica->writes, sequence);
     bool refused = outcome->error.code != LAPSE_OK;
-    if (write == NULL || (refused && write->stage == WRITE_RECHECKING))
+    if (write == NULL)
+        return;
+    write->was_applied = true;
+    if (refused && write->stage == WRITE_RECHECKING)
         return;
     if (refused && write->attempts > 1) {
         unlink_write(&replica->writes, write);
@@ -388,9 +429,7 @@ static void handle_lost_write(struct replica_writes *writes, struct replica_writ
         fail_write(writes, write, "the leader changed while the command was in progress");
         return;
     }
-    unlink_write(writes, write);
-    write->stage = (uint8_t)unsent_stage(write);
-    TAILQ_INSERT_HEAD(&writes->lists[write->stage], write, link);
+    requeue_write(writes, write);
 }
 
 void replica_writes_lost(struct replica *replica)
@@ -451,6 +490,7 @@ void replica_writes_expire(struct replica *replica)
     if (now_us < writes->due_us)
         return;
     writes->due_us = INT64_MAX;
+    release_held_writes(writes);
     for (int stage = WRITE_UNSENT; stage <= WRITE_SENT; stage++) {
         for (struct replica_write *write = TAILQ_FIRST(&writes->lists[stage]); write != NULL; write = next) {
             next = TAILQ_NEXT(write, link);
@@ -478,5 +518,8 @@ void replica_writes_expire(struct replica *replica)
 int64_t replica_writes_due_us(const struct replica *replica)
 {
     bool can_forward = replica->state != REPLICA_LEADER && replica->leader != 0;
-    return can_forward && next_unsent(replica) != NULL ? 0 : replica->writes.due_us;
+    for (int lane = 0; can_forward && lane < LANES; lane++)
+        if (!TAILQ_EMPTY(&replica->writes.lists[WRITE_UNSENT + lane]))
+            return 0;
+    return replica->writes.due_us;
 }

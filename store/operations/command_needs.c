@@ -1,5 +1,7 @@
 #include "store/operations/command_needs.h"
 
+#include "proto/command/levels.h"
+#include "proto/grant/lock.h"
 #include "proto/model.h"
 #include "proto/policy/login.h"
 #include "proto/policy/policy.h"
@@ -9,6 +11,29 @@ enum command_needs command_needs_of(const struct store *store, const struct comm
 {
     const struct command_spec *spec = command_spec_of(command->type);
     return spec->classify != NULL ? spec->classify(store, command) : spec->needs;
+}
+
+static bool disables_user(const struct command *command)
+{
+    struct scim_resource resource = {0};
+    return scim_resource_read(command->put_scim_resource.resource, &resource) && resource.inactive;
+}
+
+bool command_only_ends_access(const struct store *store, const struct command *command)
+{
+    struct lock lock;
+    struct scim_resource_path path;
+    switch (command->type) {
+    case COMMAND_LOCK: /* Below level 4, a temporary lock replaces a longer one. */
+        return store->level >= LEVEL_FOURTH ||
+               (lapse_is_ok(lock_decode(command->lock.lock, &lock, NULL)) && lock.until_ms == 0);
+    case COMMAND_PUT_SCIM_RESOURCE:
+        return disables_user(command);
+    case COMMAND_DELETE_SCIM_RESOURCE:
+        return scim_resource_path_parse(command->delete_scim_resource.name, &path) && path.type == SCIM_USERS;
+    default:
+        return (command_spec_of(command->type)->flags & CMD_ONLY_ENDS) != 0;
+    }
 }
 
 /* A count of 0 only exhausts the grant. */
@@ -72,9 +97,7 @@ enum command_needs needs_of_scim_client(const struct store *store, const struct 
 enum command_needs needs_of_scim_resource(const struct store *store, const struct command *command)
 {
     (void)store;
-    struct scim_resource resource = {0};
-    const bool disables_user = scim_resource_read(command->put_scim_resource.resource, &resource) && resource.inactive;
-    return disables_user ? NEEDS_NOTHING : NEEDS_DISK_AND_MEMORY;
+    return disables_user(command) ? NEEDS_NOTHING : NEEDS_DISK_AND_MEMORY;
 }
 
 enum command_needs needs_of_scim_members(const struct store *store, const struct command *command)

@@ -726,6 +726,10 @@ _files = {
     "Standing": "governance",
     "RoleExpiries": "governance",
     "Changes": "governance",
+    "Lifecycle": "governance",
+    "Tasks": "governance",
+    "Logins": "login",
+    "Scim": "login",
     "Audit": "audit",
 }
 
@@ -743,8 +747,8 @@ def services(service):
 def message(service, method):
     """Returns the request type of a method, from its descriptor."""
     file = messages(_files[service]).DESCRIPTOR
-    name = file.services_by_name[service].methods_by_name[method].input_type.name
-    return getattr(messages(_files[service]), name)
+    request = file.services_by_name[service].methods_by_name[method].input_type
+    return getattr(messages(pathlib.Path(request.file.name).stem), request.name)
 
 
 @contextlib.contextmanager

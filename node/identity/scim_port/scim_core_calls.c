@@ -48,6 +48,9 @@ static bool submit_once(struct core_request *request, struct lapse_error *error)
     call->on_response = on_core_response;
     call->turn_owner = turns_owner(request->exchange->client_name);
     call->state.read_store = read_as_client;
+    /* The reads continue without their client, because the request may turn out to disable a user. */
+    if (request->command != NULL)
+        call->write.http_connection = http1_limited_connection(request->exchange->connection);
     if (request->command != NULL && !lapse_is_ok(command_accept(request->command, &call->write.command, error))) {
         core_call_free(call);
         return false;

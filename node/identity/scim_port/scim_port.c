@@ -171,6 +171,14 @@ static void set_response(struct scim_exchange *exchange, json_t *json)
     }
     exchange->text = json_is_null(json) ? NULL : json_dumps(json, JSON_COMPACT);
     json_decref(json);
+    /* Log failed changes, because one may leave a leaver with access. Status 409 is not logged, because SCIM clients
+     * test whether a resource exists by trying to create it. */
+    if (exchange->client_name[0] != '\0' && exchange->status >= 400 && exchange->status != 409 &&
+        strcmp(exchange->method, "GET") != 0) {
+        metric_add(METRIC_SCIM_FAILED, 1);
+        log_warn("a change from a SCIM client failed", LOG_STR("scim_client", exchange->client_name),
+                 LOG_U64("status", exchange->status), LOG_STR("error", exchange->error.detail));
+    }
 }
 
 static enum MHD_Result send_response(struct scim_exchange *exchange)
@@ -186,14 +194,6 @@ static enum MHD_Result send_response(struct scim_exchange *exchange)
                                                                  : exchange->id == NULL        ? "GET, POST"
                                                                                         : "GET, PUT, PATCH, DELETE"},
     };
-    /* Log failed changes, because one may leave a leaver with access. Status 409 is not logged, because SCIM clients
-     * test whether a resource exists by trying to create it. */
-    if (exchange->client_name[0] != '\0' && exchange->status >= 400 && exchange->status != 409 &&
-        strcmp(exchange->method, "GET") != 0) {
-        metric_add(METRIC_SCIM_FAILED, 1);
-        log_warn("a change from a SCIM client failed", LOG_STR("scim_client", exchange->client_name),
-                 LOG_U64("status", exchange->status), LOG_STR("error", exchange->error.detail));
-    }
     enum MHD_Result done = http1_respond(exchange->connection, exchange->status, "application/scim+json", headers,
                                          ARRAY_LEN(headers), slice_str(exchange->text));
     free(exchange->text);

@@ -66,6 +66,7 @@ struct socket {
     uint32_t retransmissions; /* Number of consecutive transmissions that were dropped. */
     bool is_gone;             /* The kernel has dropped the connection and answers with a reset. */
     int64_t arrival_us;       /* Arrival time of the latest segment; later segments must not overtake it. */
+    int64_t input_us;         /* Time at which data last arrived, or 0. */
     int64_t progress_us;      /* Last time at which the remote host acknowledged everything. */
 };
 
@@ -183,6 +184,8 @@ static void receive_segment(void *arg, uint64_t tag)
             send_reset(socket);
     } else {
         socket->has_received_fin |= segment->len == 0;
+        if (segment->len > 0)
+            socket->input_us = sim_now_us();
         CHECK(lapse_is_ok(buf_append(&socket->unread, segment->data, segment->len)));
         notify_process(socket);
     }
@@ -596,6 +599,18 @@ bool tls_stream_was_refused(const struct stream *stream)
 int tls_stream_socket(const struct stream *stream)
 {
     return CONTAINER_OF(stream, struct socket, stream)->fd;
+}
+
+bool tls_stream_is_caught_up(const struct stream *stream)
+{
+    const struct socket *socket = CONTAINER_OF(stream, struct socket, stream);
+    return socket->state == SOCKET_OPEN && socket->unread.len == 0 && !socket->has_received_fin;
+}
+
+int64_t tls_stream_input_age_ms(const struct stream *stream)
+{
+    const struct socket *socket = CONTAINER_OF(stream, struct socket, stream);
+    return socket->input_us == 0 ? -1 : (sim_now_us() - socket->input_us) / MILLISECOND;
 }
 
 void tls_stream_probe_after(struct stream *stream, uint32_t ms)

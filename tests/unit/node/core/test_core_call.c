@@ -13,6 +13,7 @@ static struct core core = {.time_offset_ms = CLOCK_NONE};
 static struct store *store;
 static int64_t now_us = 1;
 static unsigned n_responses;
+static int64_t read_timeout_ms;
 
 WRAP(int64_t, clock_boot_us, (void))
 {
@@ -31,6 +32,7 @@ WRAP(bool, core_has_quorum, (const struct core *asked))
 
 WRAP(void, replica_read, (struct replica * replica, struct replica_read *read, int64_t timeout_ms))
 {
+    read_timeout_ms = timeout_ms;
 }
 
 WRAP(bool, core_uses_count, (struct core_call * call, const struct grant *grant))
@@ -101,6 +103,73 @@ Test(core_call, G3_a_check_that_has_waited_for_its_turn_uses_the_current_time)
     expect(check_after_waiting(DEADLINE_MS - 1000, 900));
     expect_not(check_after_waiting(DEADLINE_MS - 1000, 1000));
     expect_not(check_after_waiting(DEADLINE_MS - 1000, 985), "this node's clock may be slow");
+}
+
+/* Lets a read with a timeout of 5 s wait for its first turn, and returns its status. */
+static enum lapse_code start_after_waiting(int64_t wait_ms, bool is_cancelled)
+{
+    struct core_call *call = create_call(CORE_GET);
+    call->deadline_us = now_us + call->timeout_ms * 1000;
+    read_timeout_ms = 0;
+    turns_exhaust(&core.turns);
+    core_call_run(&call->mail);
+    now_us += wait_ms * 1000;
+    if (is_cancelled)
+        core_call_abandon(call);
+    turns_serve(&core.turns);
+    const enum lapse_code code = call->error.code;
+    expect_eq(read_timeout_ms > 0, code == LAPSE_OK);
+    core_call_free(call);
+    return code;
+}
+
+Test(core_call, a_call_that_has_waited_for_its_turn_runs_only_while_its_caller_waits)
+{
+    expect_eq(start_after_waiting(1, true), LAPSE_CANCELLED);
+    expect_eq(start_after_waiting(5000, false), LAPSE_DEADLINE_EXCEEDED);
+    expect_eq(start_after_waiting(4000, false), LAPSE_OK);
+    expect_eq(read_timeout_ms, 1001, "the remaining time is rounded up");
+}
+
+Test(core_call, after_a_pause_a_write_needs_a_new_confirmation_of_its_caller)
+{
+    struct core_call *call = create_call(CORE_WRITE);
+    struct replica_write proposal = {.owner = call};
+    const int64_t pause_us = (LIMIT_CALLER_CONFIRMATION_MS + 1) * 1000;
+    call->write.needs_confirmation = true;
+    call->write.confirmed_us = now_us;
+    expect_eq(core_call_check_caller(&proposal), REPLICA_CALLER_WAITING);
+    now_us += pause_us;
+    expect_eq(core_call_check_caller(&proposal), REPLICA_CALLER_UNCONFIRMED);
+    call->write.confirmed_us = now_us;
+    now_us += pause_us;
+    expect_eq(core_call_check_caller(&proposal), REPLICA_CALLER_WAITING, "slow loops must not starve the write");
+    expect_eq(core_call_check_caller(&proposal), REPLICA_CALLER_UNCONFIRMED, "a resend needs its own confirmation");
+    core_call_free(call);
+}
+
+Test(core_call, G8_a_rejected_write_is_charged_once_whether_or_not_it_has_entered_the_log)
+{
+    struct write_shares *shares = &core.writes.shares;
+    const struct store_outcome rejection = {.error.code = LAPSE_FAILED_PRECONDITION};
+    const struct command command = fixture_about(COMMAND_APPROVE, 1, "user:app1");
+    const struct write_payer payer = write_find_payer(store, &command, ROLE_APPROVER);
+    core.has_served = true;
+    write_shares_update(shares, &(struct write_capacity){.writes_per_second = 1}, now_us);
+    struct write_account *account = write_shares_get_account(shares, payer.principal);
+    for (int n_writes = 1; n_writes <= 2; n_writes++) {
+        struct core_call *call = create_call(CORE_WRITE);
+        call->write.ticket = (struct write_ticket){.account = account, .kind = payer.kind};
+        account->n_references++;
+        write_account_reserve(account, payer.kind, 0);
+        call->write.proposal.was_applied = n_writes == 2;
+        if (call->write.proposal.was_applied)
+            core_writes_on_applied(&core, &command, &rejection);
+        core_writes_finish(call, &rejection);
+        expect_eq(account->rates[payer.kind].paid_until_ns / 1000 - now_us, n_writes * 1000000);
+        core_call_free(call);
+    }
+    write_shares_free(shares);
 }
 
 /* Completes a call with a response of `bytes` bytes, and returns its status. */

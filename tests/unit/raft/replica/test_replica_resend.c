@@ -50,6 +50,55 @@ Test(replica_resend, a_forwarded_write_that_was_lost_is_resent)
     fixture_free(fixture);
 }
 
+static enum replica_caller caller;
+
+static enum replica_caller check_caller(struct replica_write *write)
+{
+    (void)write;
+    return caller;
+}
+
+Test(replica_resend, a_write_is_held_until_its_caller_is_confirmed_or_gone_and_delays_no_other_write)
+{
+    struct fixture *fixture = three();
+    fixture_run(fixture, 50);
+    for (uint32_t i = 0; i < 2 * fixture->n; i++) {
+        struct fixture_write held, bystander;
+        const bool is_awaited = i % 2 == 0;
+        caller = REPLICA_CALLER_UNCONFIRMED;
+        fixture_write(&fixture->nodes[i / 2], &held, 10 + i, 10 + i, 10000);
+        held.write.check_caller = check_caller;
+        fixture_write(held.node, &bystander, 20 + i, 20 + i, 10000);
+        fixture_run(fixture, 50);
+        expect(held.done == 0 && bystander.done == 1);
+        caller = is_awaited ? REPLICA_CALLER_WAITING : REPLICA_CALLER_GONE;
+        fixture_run(fixture, 50);
+        expect(held.done == 1 && held.write.was_applied == is_awaited);
+        expect_eq(held.outcome.error.code, is_awaited ? LAPSE_OK : LAPSE_UNAVAILABLE);
+        expect_eq(store_revision(replica_store(held.node->replica)) > bystander.outcome.revision, is_awaited);
+    }
+    fixture_free(fixture);
+}
+
+Test(replica_resend, a_write_whose_caller_is_gone_is_not_resent_and_has_an_unknown_outcome)
+{
+    struct fixture *fixture = three();
+    struct fixture_write write;
+    fixture_run(fixture, 50);
+    struct fixture_node *follower = fixture_follower(fixture);
+    follower->is_mute = true;
+    fixture_write(follower, &write, 1, 7, 10000);
+    write.write.check_caller = check_caller;
+    caller = REPLICA_CALLER_WAITING;
+    fixture_run(fixture, 5);
+    caller = REPLICA_CALLER_GONE;
+    follower->is_mute = false;
+    fixture_run(fixture, 300);
+    expect(write.done == 1 && write.outcome.error.code == LAPSE_UNKNOWN);
+    expect_eq(follower->forwards, 1);
+    fixture_free(fixture);
+}
+
 /* --- Snapshots ---------------------------------------------------------------------------------------------------- */
 
 /* Returns a follower to which the leader has just sent the second of several chunks of a snapshot. */

@@ -1,0 +1,221 @@
+"""Tests that a node discards a write whose caller no longer waits (docs/design/replication.md#late-writes)."""
+
+import contextlib
+import json
+import select
+import socket
+import socketserver
+import threading
+import time
+import uuid
+
+import pytest
+
+from tests.e2e.scim.senders import Issuer, Okta, ScimCluster
+from tests.fault.hostile import (
+    DATA,
+    END_HEADERS,
+    END_STREAM,
+    HEADERS,
+    RST_STREAM,
+    Raw,
+    call_headers,
+    frame,
+    grpc_message,
+    literal,
+)
+from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message
+from tests.support.request_examples import EXAMPLES
+
+PAUSE_S = 0.4  # Longer than LIMIT_CALLER_CONFIRMATION_MS, and than the short timeout below.
+SHORT_TIMEOUT = "200m"
+CANCEL = frame(RST_STREAM, stream=1, payload=(8).to_bytes(4, "big"))
+# Frames of an unknown type, which put the following frame beyond the node's first read.
+PADDING = frame(0xF0, payload=bytes(16000)) * 5
+ONLY_ENDING = """Grants/Deny Grants/Cancel Grants/Complete Grants/Revoke Grants/BulkRevoke Locks/Lock Locks/Offboard
+    Logins/LogOut Enforcement/EndSession Eligibilities/Remove Lifecycle/Confirm""".split()
+
+
+class Call(Raw):
+    """One call on its own connection. Unlike a gRPC library, it sends nothing when its timeout has passed."""
+
+    def __init__(self, cluster, node, method, user="operator", /, **fields):
+        super().__init__(cluster, user, node)
+        self.method, self.request = method, message(*method.split("/"))(request_id=str(uuid.uuid4()), **fields)
+        self.tls.recv(4096)  # The node has completed the handshake.
+
+    def start(self, timeout=f"{WAIT_TIMEOUT_S}S"):
+        headers = call_headers(self.method) + literal("grpc-timeout", timeout)
+        assert self.send(
+            frame(HEADERS, END_HEADERS, 1, headers) + frame(DATA, END_STREAM, 1, grpc_message(self.request))
+        )
+        return self
+
+
+@contextlib.contextmanager
+def paused(node):
+    node.pause()
+    try:
+        yield
+        time.sleep(PAUSE_S)
+    finally:
+        node.resume()
+
+
+def wait_for_outcomes(node, calls):
+    ids = [call.request.request_id for call in calls]
+    eventually("the node has logged the calls", lambda: all(map(node.log().__contains__, ids)))
+
+
+def lock(cluster, resource, node=None):
+    cluster.call("operator", "Locks", "Lock", node, lock=dict(kind="LOCK_RESOURCE", target=resource, reason="incident"))
+
+
+def prepare_unlock(cluster, node, resource):
+    return Call(cluster, node, "Locks/Unlock", name=f"resource:{resource}", reason="reset")
+
+
+def is_allowed(cluster, grant):
+    return cluster.grants("proxy1", "Check", subject=grant.subject, resource=grant.resource, action="read").allowed
+
+
+@pytest.mark.parametrize("edge_threads", [0, 1])
+def test_G5_an_unlock_in_the_socket_of_a_paused_node_lifts_no_later_lock(edge_threads):
+    callers = {
+        "cancels": lambda call: call.start().send(CANCEL),
+        "cancels-later": lambda call: call.start().send(PADDING + CANCEL),
+        "disconnects": lambda call: call.start().close(),
+        "times-out": lambda call: call.start(SHORT_TIMEOUT),
+        "waits": lambda call: call.start(),
+    }
+    with Cluster(settings={"limits-edge-threads": edge_threads}) as cluster:
+        node, other = cluster.followers()
+        grants = {name: cluster.request_active(resource=f"db/{name}") for name in callers}
+        calls = {name: prepare_unlock(cluster, node, f"db/{name}") for name in callers}
+        with paused(node):
+            for name, act in callers.items():
+                act(calls[name])
+                lock(cluster, f"db/{name}", other)
+        wait_for_outcomes(node, [calls[name] for name in callers if name != "disconnects"])
+        lock(cluster, "db/other", node)
+        assert [name for name in callers if is_allowed(cluster, grants[name])] == ["waits"]
+
+
+def test_a_write_that_waits_for_its_share_is_discarded_if_it_is_cancelled_during_a_pause():
+    with Cluster(nodes=1, settings={"limits-writes-per-second": 1, "limits-edge-threads": 0}) as cluster:
+        (node,), terms = cluster.nodes, dict(actions=["read"], duration_ms=600_000, justification="deploy")
+        cancelled, awaited = (Call(cluster, node, "Grants/Request", "dev1", resource=name, **terms) for name in "ab")
+        # This request uses up the rate for about three seconds.
+        cluster.grants(
+            "dev1", "Request", resource="c", labels=[dict(key=key, value="v" * 250) for key in "abcdefg"], **terms
+        )
+        cancelled.start(), awaited.start()
+        time.sleep(0.1)
+        with paused(node):
+            cancelled.send(PADDING + CANCEL)
+            time.sleep(4)
+        wait_for_outcomes(node, [cancelled, awaited])
+        assert {grant.resource for grant in cluster.grants("dev1", "List").grants} == {"b", "c"}
+
+
+def test_the_command_reports_an_unknown_outcome_if_the_retry_of_an_unanswered_unlock_is_refused():
+    class Relay(socketserver.BaseRequestHandler):
+        """Closes the first connection in place of the response to the unlock."""
+
+        def handle(self):
+            is_first = not has_received_unlock()
+            with socket.create_connection((node.host, node.client_port)) as server, contextlib.suppress(OSError):
+                peers = {server: self.request, self.request: server}
+                while data := (source := select.select(peers, [], [])[0][0]).recv(65536):
+                    if is_first and source is server and has_received_unlock():
+                        return
+                    peers[source].sendall(data)
+
+    def has_received_unlock():
+        lines = node.http("/metrics")[1].splitlines()
+        return any('grpc_method="Unlock"' in line and float(line.split()[-1]) > 0 for line in lines)
+
+    with Cluster(nodes=1) as cluster, socketserver.TCPServer(("127.0.0.1", 0), Relay) as relay:
+        (node,) = cluster.nodes
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        unlock = "unlock", "resource:db/a", "--reason", "reset", "--endpoints", f"localhost:{relay.server_address[1]}"
+        try:
+            assert "refused with NOT_FOUND: lock not found" in cluster.output("operator", *unlock, code=4)
+            cluster.lapse("operator", *unlock, code=3)
+        finally:
+            relay.shutdown()
+
+
+def list_writes():
+    """Yields the examples of all writes that need no other state than a grant or a static example."""
+    for example in EXAMPLES:
+        service, method = example.method.split("/")
+        text = json.dumps([example.request, example.before and example.before.request])
+        is_static = "$" not in text.replace("$active", "").replace("$pending", "")
+        if is_static and example.code == "OK" and "." not in service and service != "Authentication":
+            if "request_id" in message(service, method).DESCRIPTOR.fields_by_name:
+                yield example
+
+
+def test_only_writes_that_can_only_end_access_outlive_their_callers():
+    with Cluster(nodes=1) as cluster:
+        (node,), examples = cluster.nodes, list(list_writes())
+
+        def create_grant(value):
+            if value == "$pending":
+                return cluster.grants(
+                    "dev1", "Request", resource="web/b", actions=["read"], justification="x", duration_ms=10**6
+                ).grant.id
+            return cluster.request_active(resource="web/b", actions=["read"]).id if value == "$active" else value
+
+        for example in examples:
+            if example.before:
+                with contextlib.suppress(grpc.RpcError):  # The object may exist already.
+                    cluster.call("operator", *example.before.method.split("/"), **example.before.request)
+        calls = [
+            Call(
+                cluster,
+                node,
+                each.method,
+                each.caller,
+                **{key: create_grant(value) for key, value in each.request.items()},
+            )
+            for each in examples
+        ]
+        with paused(node):
+            for call in calls:
+                call.start(SHORT_TIMEOUT).send(CANCEL)
+        wait_for_outcomes(node, [call for call in calls if call.method in ONLY_ENDING])
+        lock(cluster, "db/other")
+        changes = "".join(line for line in node.log().splitlines() if '"changed"' in line)
+        applied = [call.method for call in calls if call.request.request_id in changes]
+        assert applied == [call.method for call in calls if call.method in ONLY_ENDING]
+        assert len(applied) >= 8 and len(calls) >= 30
+
+
+def test_a_disconnected_scim_client_can_disable_a_user_but_not_enable_one():
+    with Issuer() as issuer, ScimCluster() as cluster:
+        cluster.apply_issuer(issuer)
+        (node,), sender = cluster.nodes, cluster.sender(Okta, "hr")
+        leaver, employee, bystander = (
+            sender.create("leaver", active=False),
+            sender.create("dev3"),
+            sender.create("dev4"),
+        )
+
+        def is_active(user):
+            return sender.must("GET", f"/Users/{user}").body["active"]
+
+        connections = {leaver: sender.connect(), employee: sender.connect()}
+        headers = {"Authorization": sender.authorization(), "Content-Type": sender.content_type}
+        for connection in connections.values():
+            connection.request("GET", "/scim/v2/Schemas", headers=headers)
+            connection.getresponse().read()
+        with paused(node):
+            for user, connection in connections.items():
+                body = sender.user("leaver" if user == leaver else "dev3") | {"active": user == leaver}
+                connection.request("PUT", f"/scim/v2/Users/{user}", json.dumps(body), headers)
+                connection.close()
+        eventually("the user is disabled", lambda: not is_active(employee))
+        eventually("the other request is decided", lambda: is_active(leaver) or "the client cancelled" in node.log())
+        assert (is_active(leaver), is_active(bystander)) == (False, True)
