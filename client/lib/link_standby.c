@@ -29,6 +29,9 @@
  * SLOW_ROUND_TRIPS round trips. */
 #define SLOW_TIMEOUT_DIVISOR 20
 #define SLOW_ROUND_TRIPS 4
+/* Replaces SLOW_TIMEOUT_DIVISOR (10 ms by default) while a node has accepted the TCP connection but sent nothing, as a
+ * frozen node does. */
+#define SILENT_TIMEOUT_DIVISOR 100
 /* The standby connection's backoff starts at the link's minimum backoff, and doubles up to this multiple of the link's
  * maximum backoff. */
 #define BACKOFF_FACTOR_MAX 8
@@ -72,10 +75,27 @@ void link_standby_release(struct client_link *link)
 
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
 
-/* Returns the time after which a handshake or a call on the current connection counts as slow. */
+static int64_t scale_timeout_ms(const struct client_link *link, uint32_t divisor)
+{
+    return link->connect_timeout_ms / divisor + SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
+}
+
+/* Returns the time after which a call on the current connection counts as slow. */
 static int64_t slow_after_ms(const struct client_link *link)
 {
-    return link->connect_timeout_ms / SLOW_TIMEOUT_DIVISOR + SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
+    return scale_timeout_ms(link, SLOW_TIMEOUT_DIVISOR);
+}
+
+/* Returns the time until the handshake of the current connection counts as slow, or 0 if it does. The time starts when
+ * TCP has connected. Before that, the round trip is unknown, and link_near.c already tries the other endpoints. */
+static int64_t handshake_remaining_ms(const struct client_link *link)
+{
+    const struct link_connection *current = link->current;
+    const struct stream *stream = grpc_channel_stream(current->channel);
+    if (!current->is_connected || stream == NULL)
+        return max_i64(scale_timeout_ms(link, SILENT_TIMEOUT_DIVISOR), 1);
+    const uint32_t divisor = tls_stream_input_age_ms(stream) < 0 ? SILENT_TIMEOUT_DIVISOR : SLOW_TIMEOUT_DIVISOR;
+    return max_i64(current->connected_ms + scale_timeout_ms(link, divisor) - clock_boot_ms(), 0);
 }
 
 static uint32_t overdue_after_ms(const struct client_link *link)
@@ -151,8 +171,7 @@ static void open_standby(uv_timer_t *timer)
     struct client_link *link = timer->data;
     if (link->standby.connection != NULL || !is_wanted(link))
         return;
-    /* Until the current connection has connected over TCP, link_near.c already tries the other endpoints. */
-    if (link_round_trip_us(link->current) == 0 && !link->current->is_verified) {
+    if (!link->current->is_verified && handshake_remaining_ms(link) > 0) {
         link_standby_schedule(link);
         return;
     }
@@ -171,7 +190,9 @@ void link_standby_schedule(struct client_link *link)
     struct link_standby *standby = &link->standby;
     if (standby->connection != NULL || !is_wanted(link))
         return;
-    const int64_t delay_ms = link->confirms_nodes ? link_random_below(standby->window_ms) : slow_after_ms(link);
+    const int64_t delay_ms = link->confirms_nodes         ? link_random_below(standby->window_ms)
+                             : link->current->is_verified ? slow_after_ms(link)
+                                                          : handshake_remaining_ms(link);
     const int64_t backoff_ms = max_i64(standby->not_before_ms - clock_boot_ms(), 0);
     CHECK(uv_timer_start(&standby->timer, open_standby, (uint64_t)(delay_ms + backoff_ms), 0) == 0);
 }

@@ -109,6 +109,43 @@ Test(link_near, a_client_that_is_about_equally_far_from_all_measures_once_and_st
     fake_cluster_free(site.cluster);
 }
 
+static void *thaw_later(void *arg)
+{
+    struct site *site = arg;
+    usleep(3500000); /* Longer than a slow handshake of these clients without any round trips. */
+    for (int i = 0; i < 3; i++)
+        fake_node_set_mode(site->nodes[i], FAKE_SERVES);
+    return NULL;
+}
+
+/* Makes a call while all nodes delay their handshakes. Returns the result of `count` for all nodes. */
+static uint32_t count_after_slow_handshakes(int64_t trip_us, uint32_t (*count)(struct fake_node *node))
+{
+    struct site site = site_new(trip_us, trip_us, trip_us);
+    pthread_t thread;
+    for (int i = 0; i < 3; i++)
+        fake_node_set_mode(site.nodes[i], FAKE_FROZEN);
+    fake_cluster_publish(site.cluster, 1);
+    expect_eq(pthread_create(&thread, NULL, thaw_later, &site), 0);
+    struct lapse_client *client = client_of(&site);
+    expect_eq(pthread_join(thread, NULL), 0);
+    usleep(200000);
+    const uint32_t n = sum(&site, count);
+    lapse_client_free(client);
+    fake_cluster_free(site.cluster);
+    return n;
+}
+
+Test(link_near, a_handshake_that_is_slow_because_of_the_distance_causes_no_second_one)
+{
+    expect_eq(count_after_slow_handshakes(10000000, fake_node_handshakes), 1);
+}
+
+Test(link_near, a_handshake_at_overloaded_nodes_causes_only_one_more)
+{
+    expect_leq(count_after_slow_handshakes(NEAR_US, fake_node_connections), 2);
+}
+
 Test(link_near, an_idle_client_that_has_lost_its_connection_tries_the_near_node_again)
 {
     struct site site = site_new(NEAR_US, FAR_US, FAR_US);
