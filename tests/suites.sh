@@ -34,6 +34,7 @@ suite lint       --full  'npm'         'Formatters and linters for C, Python, sh
 suite seeds      --all   'build'       'The simulations of the guarantees with new seeds'
 suite libfuzzer  --all   'tools'       'Every fuzz target under libFuzzer' tests/fuzz/libfuzzer.sh
 suite enumerations --all 'root build'  'Every method, field or combination of which --full tests a sample'
+suite linearizability --all 'root build' 'Porcupine on the histories of gRPC clients and agents under faults' tests/linearizability/run.sh
 suite libraft    --all   'tools'       'The simulators with assertions and sanitizers in libraft' tests/analysis/libraft.sh
 suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh
 suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py

@@ -170,7 +170,9 @@ class Jobs(Project):
         self.assertEqual(full[0], "quick")
         self.assertEqual(self.list_suites(".ci/run"), full)
         self.assertCountEqual([suite for job in jobs for suite in self.list_suites(".ci/run", job)], full)
-        self.assertEqual(self.list_suites(".ci/run", *scheduled)[:3], ["seeds", "libfuzzer", "enumerations"])
+        self.assertEqual(
+            self.list_suites(".ci/run", *scheduled)[:4], ["seeds", "libfuzzer", "enumerations", "linearizability"]
+        )
 
     def test_wrong_arguments_are_rejected(self):
         self.expect(".ci/run cor", 1, 'run: unknown job "cor"; see .ci/run --help')
