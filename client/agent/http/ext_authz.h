@@ -1,5 +1,6 @@
 /* Serves Envoy's external authorization API, version 3: the gRPC method envoy.service.auth.v3.Authorization/Check,
- * without TLS, on a loopback port or a Unix socket. It also serves grpc.health.v1.Health/Check. Use it only on the loop's thread. */
+ * without TLS, on a loopback port or a Unix socket. It also serves grpc.health.v1.Health/Check. Use it only on the
+ * loop's thread. */
 #ifndef LAPSE_CLIENT_AGENT_HTTP_EXT_AUTHZ_H
 #define LAPSE_CLIENT_AGENT_HTTP_EXT_AUTHZ_H
 
@@ -13,8 +14,8 @@
 struct enforcement_point;
 struct ext_authz;
 
-/* Starts listening on the loop of `point`, and borrows all arguments. `callers` lists the users that may connect over TCP. Fails with
- * UNAVAILABLE. */
+/* Starts listening on the loop of `point`, and borrows all arguments. `callers` lists the users that may connect over
+ * TCP. Fails with UNAVAILABLE. */
 lapse_result ext_authz_start(struct enforcement_point *point, const char *address, const struct agent_callers *callers,
                              const struct agent_proxy *proxy, struct agent_decider *decider, struct worker_pool *pool,
                              struct ext_authz **made, struct lapse_error *error) LAPSE_MUST_USE;
@@ -30,8 +31,8 @@ void ext_authz_free(struct ext_authz *ext_authz);
 /* --- Messages (ext_authz_message.c) ------------------------------------------------------------------------------- */
 /* The field numbers are published in envoy/service/auth/v3 and envoy/config/core/v3. */
 
-/* Fills `request` from a CheckRequest, except for the address and the connection, and borrows from `message`. Skips unknown fields. Returns false if it is
- * malformed. */
+/* Fills `request` from a CheckRequest, except for the address and the connection, and borrows from `message`. Skips
+ * unknown fields. Returns false if it is malformed. */
 bool ext_authz_decode(struct slice message, struct agent_request *request);
 /* Appends a CheckResponse. */
 lapse_result ext_authz_encode(const struct agent_response *response, struct buf *out) LAPSE_MUST_USE;
