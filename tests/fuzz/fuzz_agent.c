@@ -35,9 +35,13 @@ static void make_maps(void)
     set_map_key("whole", "resource", "web/${path}");
     set_map_key("whole", "action", "${method}");
     set_map_key("parts", "match.method", "POST");
-    set_map_key("parts", "subject", "${source.principal}");
+    set_map_key("parts", "subject", "user:${header:x-forwarded-user}");
     set_map_key("parts", "resource", "web/whole/${path:2}-${query:id}-${host}");
     set_map_key("parts", "action.POST", "write");
+    set_map_key("peer", "match.method", "HEAD");
+    set_map_key("peer", "subject", "${source.principal}");
+    set_map_key("peer", "resource", "web/whole/peer");
+    set_map_key("peer", "action", "read");
     set_map_key("rest", "subject", "${client.certificate.spiffe-id}");
     set_map_key("rest", "token", "${header:authorization}");
     set_map_key("rest", "resource", "web/whole/${client.ip}/${header:x-tenant}");

@@ -470,7 +470,7 @@ rules:
         dev.log_in("--issuer", "corp")
         self.assertIn("user:dev4", dev.lapse("logins"))
         done = self.cluster.lapse("operator", "logout", "user:dev4", "--reason", "laptop stolen", "--yes")
-        self.assertRegex(done.stderr, "sudo and ssh .* cookie of a web gateway .* remains valid.*lapse lock subject")
+        self.assertRegex(done.stderr, "sudo, ssh, .* cookie of a web gateway .* Only a lock ends .*lapse lock subject")
         self.assertIn("log in again", dev.lapse("list", code=ENDED))
         dev.log_in("--issuer", "corp")
         dev.lapse("list")
