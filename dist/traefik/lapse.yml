@@ -38,6 +38,7 @@ http:
       middlewares: [lapse-no-upgrade, lapse-clean, lapse-client, passwords, lapse]
       service: application
     # To make a path public, remove each "#public ". Keep these middlewares, which prevent tunnels and forged headers.
+    # Without lapse-client, a public "/" would open every path.
     #public application-public:
     #public   rule: Host(`reports.example.org`) && !Method(`CONNECT`) && Path(`/healthz`)
     #public   priority: 1000002
@@ -91,8 +92,6 @@ http:
       basicAuth:
         usersFile: /etc/traefik/users
         headerField: X-Forwarded-User
-        # The application must not receive the password, with which it could act as the user elsewhere.
-        removeHeader: true
     #public lapse-no-password: {headers: {customRequestHeaders: {Authorization: ""}}}
 
     lapse:
@@ -102,7 +101,9 @@ http:
         trustForwardHeader: false
         # Send no other client header to the agent. Add Authorization if a map accepts bearer tokens.
         authRequestHeaders: [X-Forwarded-User, X-Client-Connection]
-        authResponseHeaders: [X-Lapse-Grant, X-Lapse-Subject]
+        # The agent never returns Authorization, so Traefik removes it. The application must not receive a password or a
+        # token, with which it could act as the user elsewhere.
+        authResponseHeaders: [X-Lapse-Grant, X-Lapse-Subject, Authorization]
         maxResponseBodySize: 4096
 
   services:

@@ -116,7 +116,9 @@ def test_no_tunnel_except_a_websocket_reaches_the_application(site):
 
 def test_no_other_spelling_of_a_path_reaches_the_application(site):
     prefixes = "/", "/.", "/admin/..", "/admin/%2e%2e", "/admin%2f..", "/admin/..;", "/admin?", "/admin#/.."
+    prefixes += ("x:http://payroll.example",)  # Go forwards such a target without its first scheme.
     suffixes = "admin", "/admin", "/../admin", "/%2e%2e/admin", "%2f..%2fadmin", ";/../admin", "#/../admin", "%0a", "."
+    suffixes += ("{/../admin?}",)  # Some releases of Caddy remove such a placeholder before they match.
     for path, login, allowed in open_paths(site):
         for spelling in path.upper(), *(each + path for each in prefixes), *(path + each for each in suffixes):
             assert_within(allowed, send(site, spelling, *login))
@@ -159,6 +161,27 @@ def test_haproxy_keeps_an_idle_websocket_beyond_its_other_timeouts():
         assert site.get("/stream/1", (CREDENTIALS | WEBSOCKET).items(), client).status == 101
         time.sleep(7)
         assert is_flowing(client, site.accept_stream())
+
+
+def test_a_public_root_opens_no_other_path_at_traefik():
+    traefik = reverse_proxies.Traefik
+    with contextlib.ExitStack() as stack:
+        site = Site(stack, traefik.variant(recipes=("public",), changes={traefik.file: {"/healthz": "/"}}))
+        assert len(send(site, "/")) == 2
+        for target in "/admin", "x:admin", "x:http://wiki.example/admin":
+            assert send(site, target) == [], target
+
+
+def test_traefik_removes_a_bearer_token_after_the_check():
+    class WithTokens(reverse_proxies.Traefik):
+        changes = {reverse_proxies.Traefik.file: {" passwords,": "", "[X-Forwarded-User,": "[Authorization,"}}
+        subject = "user:dev1"
+
+    with contextlib.ExitStack() as stack:
+        site = Site(stack, WithTokens)
+        site.proxy.grant("/start")
+        received = send(site, "/start", ("Authorization", "Bearer secret"))
+        assert len(received) == 2 and "secret" not in str(received)
 
 
 def test_every_recipe_has_a_test():

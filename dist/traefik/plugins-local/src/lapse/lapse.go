@@ -18,6 +18,11 @@ func CreateConfig() *Config { return &Config{} }
 // New returns the middleware.
 func New(_ context.Context, next http.Handler, _ *Config, _ string) (http.Handler, error) {
 	return http.HandlerFunc(func(writer http.ResponseWriter, original *http.Request) {
+		// Traefik routes a target such as "x:http://host/admin" as "/", but forwards "http://host/admin".
+		if original.URL.Opaque != "" {
+			http.Error(writer, "the request target is not a path", http.StatusBadRequest)
+			return
+		}
 		request := original.Clone(original.Context())
 		client, clientPort, _ := net.SplitHostPort(request.RemoteAddr)
 		request.Header.Del("X-Client-Connection")
