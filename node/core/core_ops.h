@@ -234,7 +234,7 @@ union core_op_state {
         struct slice address;
         bool update_address;
         bool discard_audit_records;
-        /* Private to the core: the log entry that the remaining voters must store before a removal, or 0. */
+        /* Private to the core: the log entry that the voters must store before the change, or 0. */
         uint64_t noop_term, noop_index;
     } node;
     struct core_upgrade {
