@@ -74,6 +74,8 @@ class MemberChanges(unittest.TestCase):
             eventually("a new leader has committed", lambda: survivor.metric("lapse_raft_applied_index") > applied)
             self.slow_disks.unlink()
         self.assertEqual([str(result.exception()) for result in results if result.exception()], [])
+        self.assertIn("Node 4 was added", results[0].result())
+        self.assertIn("has the new address", results[2].result())
         self.assertRegex(set_time.result(), "^$|cluster time is already correct")
         eventually("the changes are applied", lambda: self.roles(survivor) == dict.fromkeys((1, 2, 3, 4), "voter"))
         self.assertIn("not a member", self.command("remove-node", 9, code=3))
@@ -122,6 +124,8 @@ class MemberChanges(unittest.TestCase):
         node.start()
         self.command(*add, node=self.leader)
         self.assertEqual(self.roles(self.leader)[4], "voter")
+        for repeated in add, ["set-address", *add[1:]]:
+            self.assertIn("Node 4 is already a member at this address, so nothing changed", self.command(*repeated))
 
         self.command("remove-node", 4)
         self.leader.kill()
