@@ -17,6 +17,7 @@ const char lapsed_init_help[] =
     "\n"
     "Creates the data directory of an initial member of a new cluster, and prints the cluster ID. Run it once on\n"
     "each initial member. All arguments except --node-id and --data-dir must be identical on all members.\n"
+    "Never repeat it after a disk is lost, because reinstalled nodes could form an empty cluster with the same ID.\n"
     "\n"
     "  --cluster NAME        name of the cluster: a-z, 0-9 and '-'\n"
     "  --members LIST        all initial members and their peer addresses: 1=host:port,2=host:port,...\n"

@@ -8,7 +8,7 @@
  *   rolled back (from a backup or a machine snapshot) or its disk has lost writes.
  *
  * Each Hello (the first frame on a link) carries the directory ID and the position. The other nodes record them and
- * reject a node that fails either check. That node must then be removed and replaced by a node with a new ID. This is
+ * reject a node that fails either check. That node then exits, and must be replaced by a node with a new ID. This is
  * trust on first use, so only nodes that were connected to it before can detect the change.
  *
  * The records are stored in two copies of the file `homes`, each of which reveals whether it was copied
@@ -63,6 +63,8 @@ void directory_ids_print(const struct directory_ids *directory_ids, struct buf *
 /* Adopts the positions in the output of directory_ids_print that are higher than the known ones. Everything else is
  * ignored. */
 void directory_ids_take_positions(struct directory_ids *directory_ids, struct slice text);
+/* Returns true if the directory ID `id` is invalid, or differs from the one that is recorded for `node`. */
+bool directory_ids_has_changed(struct directory_ids *directory_ids, uint64_t node, uint64_t id);
 /* Checks `node` when a link with it is established. Returns FAILED_PRECONDITION if its directory ID has changed, and
  * DATA_LOSS if its directory was rolled back. A member that is seen for the first time is recorded. Unless the claim is
  * provisional, the call then blocks until the files are durable, and fails if they cannot be written. */

@@ -66,6 +66,12 @@ struct peers_handler {
     void (*on_rejected)(void *arg, uint64_t by, bool removed);
     /* Reports that peer `by` has detected a rollback of this node's data directory. May be NULL. */
     void (*on_put_back)(void *arg, uint64_t by);
+    /* Reports that peer `by` has recorded another data directory for this node, and has a longer log than this node had
+     * at its start. May be NULL. */
+    void (*on_recreated)(void *arg, uint64_t by);
+    /* Returns true if another data directory is recorded for peer `id`. That peer has lost its data, so its refusals
+     * do not reach on_rejected, on_put_back or on_recreated. May be NULL. */
+    bool (*has_directory_changed)(void *arg, uint64_t id, uint64_t directory_id);
 };
 
 struct peers_options {

@@ -185,6 +185,15 @@ static lapse_result check_level(const struct peer_link *link, const struct peer_
                       (unsigned long long)link->id);
 }
 
+/* Returns true if the peer rejects this node's data directory as recreated. The peer's record may itself be that of an
+ * empty directory, so the refusal counts only if the peer has more entries than this node had at its start. */
+static bool is_refused_as_recreated(const struct peers *peers, const struct peer_hello *hello)
+{
+    char refusal[PEER_REFUSAL_MAX];
+    (void)snprintf(refusal, sizeof refusal, "node %llu" PEER_REFUSAL_RECREATED, (unsigned long long)peers->node_id);
+    return slice_equal(hello->refusal, slice_str(refusal)) && hello->position.index > peers->found.index;
+}
+
 /* Closes an outgoing link whose Hello failed a check or contained a refusal, and reports refusals that require
  * action. */
 static void close_outgoing(struct peer_link *link, const struct peer_hello *hello, const struct lapse_error *cause)
@@ -196,6 +205,11 @@ static void close_outgoing(struct peer_link *link, const struct peer_hello *hell
     peers_link_end(link, cause->code, cause->message);
     if (peers->closing)
         return;
+    if (handler->has_directory_changed != NULL &&
+        handler->has_directory_changed(peers->arg, link->id, hello->directory_id))
+        return;
+    if (is_refused_as_recreated(peers, hello) && handler->on_recreated != NULL)
+        handler->on_recreated(peers->arg, link->id);
     if ((removed || too_old) && handler->on_rejected != NULL)
         handler->on_rejected(peers->arg, link->id, removed);
     if (slice_equal(hello->refusal, slice_str(PEER_REFUSAL_ROLLED_BACK)) && handler->on_put_back != NULL)
