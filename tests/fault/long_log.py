@@ -6,6 +6,7 @@ from tests.support.harness import BUILD, run
 
 MIB = 1 << 20
 QUEUE_BYTES = 64 * MIB  # LIMIT_AUDIT_QUEUE_BYTES
+UNPACED = "replaying the Raft log without waiting"
 NO_RATE_LIMITS = {"limits-writes-per-second": 10_000_000, "limits-requests-per-second": 10_000_000}
 
 

@@ -6,11 +6,10 @@ import unittest
 import pytest
 
 from tests.fault import long_log
+from tests.fault.long_log import UNPACED
 from tests.support.harness import BUILD, Cluster, eventually
 
 pytestmark = pytest.mark.no_sanitizer
-
-UNPACED = "replaying the Raft log without waiting"
 
 
 class Replay(unittest.TestCase):

@@ -1,0 +1,16 @@
+"""Runs the cases of tests/fault/planned_changes.py that need release 0.7.0, whose build is in LAPSE_PREVIOUS_BUILD."""
+
+import os
+import pathlib
+
+import pytest
+
+from tests.fault.planned_changes import check_case, list_pairwise_cases
+from tests.support import namespaces
+
+pytestmark = [pytest.mark.external, pytest.mark.isolated(by=namespaces.network)]
+
+
+@pytest.mark.parametrize("case", [case for case in list_pairwise_cases() if case.needs_previous_release], ids=str)
+def test_a_change_is_accepted_exactly_if_it_is_harmless(case):
+    check_case(case, pathlib.Path(os.environ["LAPSE_PREVIOUS_BUILD"], "node/lapsed"))
