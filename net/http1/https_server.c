@@ -92,10 +92,10 @@ static int select_certificate(gnutls_session_t session, const struct gnutls_cert
 }
 
 /* Prefer the fast groups, because any unauthenticated client can start a handshake, and P-384 takes three times the CPU
- * time. */
+ * time. Accept only AEAD cipher suites (RFC 9325, 4.2). */
 #define TLS_PRIORITIES                                                                                                 \
     "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1"         \
-    ":%SERVER_PRECEDENCE"
+    ":-MAC-ALL:+AEAD:%SERVER_PRECEDENCE"
 
 void https_init(struct https_server *server)
 {
