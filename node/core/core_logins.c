@@ -184,6 +184,7 @@ void core_login_begin(struct core_call *call)
         core_call_respond(call);
         return;
     }
+    call->state.login_facts.has_final_groups = true;
     if (command.type == COMMAND_LOG_IN)
         begin_login(call, &login);
     else

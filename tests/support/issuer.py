@@ -26,6 +26,10 @@ class Refused(Exception):
     """An error response as defined in RFC 6749."""
 
 
+def hash_verifier(verifier):
+    return base64.urlsafe_b64encode(hashlib.sha256(verifier.encode()).digest()).rstrip(b"=").decode()
+
+
 class Issuer:
     def __init__(self, client_id="lapse", client_secret=None, clock=time.time, address=("127.0.0.1", 0)):
         self.client_id, self.client_secret, self.clock = client_id, client_secret, clock
@@ -148,6 +152,7 @@ class Issuer:
             "/token": self.token,
             "/userinfo": self.userinfo,
             "/device": self.device,
+            "/revoke": self.revoke,
         }
         if self.huge or self.status:
             self.reply(request, self.status or 200, b" " * (10_000_000 if self.huge else 0))
@@ -177,6 +182,7 @@ class Issuer:
             "jwks_uri": f"{self.url}/keys",
             "userinfo_endpoint": f"{self.url}/userinfo",
             "device_authorization_endpoint": f"{self.url}/device",
+            "revocation_endpoint": f"{self.url}/revoke",
         } | ({} if self.scopes is None else {"scopes_supported": self.scopes})
 
     def check_scopes(self, form):
@@ -235,9 +241,7 @@ class Issuer:
 
     def take_code(self, form):
         login = self.codes.pop(form["code"], None)
-        challenge = (
-            base64.urlsafe_b64encode(hashlib.sha256(form["code_verifier"].encode()).digest()).rstrip(b"=").decode()
-        )
+        challenge = hash_verifier(form["code_verifier"])
         if login is None or login["challenge"] != challenge or login["redirect_uri"] != form["redirect_uri"]:
             raise Refused("invalid_grant")
         return self.tokens_for(login)
@@ -252,11 +256,16 @@ class Issuer:
             del tokens["id_token"]
         return tokens
 
+    def revoke(self, request, form):
+        self.check_client(request, form)
+        self.refresh_tokens.pop(form["token"], None)
+        self.reply(request, 200, b"")
+
     def device(self, request, form):
         self.check_client(request, form)
         self.check_scopes(form)
         code, user_code = secrets.token_urlsafe(), secrets.token_hex(3).upper()
-        self.devices[code] = {"user_code": user_code, "who": None}
+        self.devices[code] = {"user_code": user_code, "who": None, "challenge": form.get("code_challenge")}
         return {
             "device_code": code,
             "user_code": user_code,
@@ -277,6 +286,8 @@ class Issuer:
             raise Refused("expired_token")
         if device["who"] is None:
             raise Refused("authorization_pending")
+        if device.get("challenge") and device["challenge"] != hash_verifier(form["code_verifier"]):
+            raise Refused("invalid_grant")
         del self.devices[form["device_code"]]
         return self.tokens_for({"who": device["who"], "time": int(self.clock()), "nonce": None})
 

@@ -98,6 +98,18 @@ class Person:
         ), f"lapse {' '.join(map(str, args))} exited {done.returncode}, not {code}:\n{done.stdout}{done.stderr}"
         return done.stdout if code == 0 else done.stderr
 
+    def login_file(self, name):
+        return next(self.home.glob("lapse/login-*")) / name
+
+    def refresh_token(self):
+        return json.loads(self.login_file("login.json").read_text())["refresh_token"]
+
+    def renew(self):
+        """Discards the certificate, and returns whether the next command obtains a new one."""
+        self.login_file("certificate.pem").unlink(missing_ok=True)
+        self.lapse("whoami", "--timeout", "1s", code=None)
+        return self.login_file("certificate.pem").exists()
+
     def log_in(self, *args, port=None, **kwargs):
         """Runs `lapse login`. `timeout` is the number of seconds after which the user stops waiting for the browser."""
         port = port or self.cluster.login_ports[0]

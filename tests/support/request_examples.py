@@ -172,6 +172,7 @@ EXAMPLES = [
     LOG_IN,
     Example("Authentication/LogIn", {"issuer": "corp", "request": "$csr", "device_code": "$device_code"}),
     Example("Authentication/Renew", "$renewal"),
+    Example("Authentication/RevokeToken", {"issuer": "corp", "refresh_token": "unknown"}),
     Example("Authentication/Describe", {"issuer": "corp"}),
     Example("Authentication/BeginDevice", {"issuer": "corp", "request": "$csr"}),
     *put_and_remove(

@@ -107,7 +107,9 @@ static int cmd_logout(struct cli *cli)
         return cli_fail(&error);
     if (cli_output(cli) == CLI_TABLE)
         fputs(LOGOUT_NOTE, stderr);
-    return outcome_report_change(&outcome, target, "is logged out", &done);
+    code = outcome_report_change(&outcome, target, "is logged out", &done);
+    cli_revoke_refresh_token(cli, target);
+    return code;
 }
 
 /* --- logins ------------------------------------------------------------------------------------------------------- */
@@ -262,7 +264,8 @@ const struct cli_command command_logout = {
     .details =
         "Invalidates your own logins. Operators can also log out other users. The keys of those logins and the "
         "tokens that they obtained are rejected from then on, and their connections are closed. Grants remain "
-        "valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`.\n\n"
+        "valid, and the user can log in again. To block a user, use `lapse lock subject` or `lapse offboard`. "
+        "After your own logout, the command also revokes this machine's refresh token at the identity provider.\n\n"
         "Only a lock ends access that is checked without the login's key. That includes sudo, ssh, and proxies that "
         "identify the user by a password, a JWT or only the name in a certificate. "
         "The session cookie of a gateway such as oauth2-proxy remains valid, and its holder can use all of the "

@@ -12,6 +12,8 @@
 /* Maximum time that a client waits for the response to a login or renewal. It includes the node's requests to the
  * OpenID provider. */
 #define LIMIT_LOGIN_RESPONSE_MS 30000
+/* Maximum time that `lapse logout` waits for the revocation of the refresh token, after the logout. */
+#define LIMIT_LOGIN_REVOKE_MS 2000
 /* Maximum number of times that a client sends one login or renewal request. */
 #define LIMIT_LOGIN_SENDS 2
 

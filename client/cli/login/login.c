@@ -5,7 +5,7 @@
  *          and the cluster signs a certificate for the key
  *      --> store_login: write the files to the login's directory (login.h)
  *
- * login_keep renews the certificate after half of its lifetime. While a command runs, a separate thread calls it,
+ * login_keep renews the certificate after half of its lifetime. While a command runs, a separate thread does so,
  * because an issuer may be slow. */
 #include "client/cli/login/login.h"
 
@@ -30,6 +30,7 @@
 #include "base/sha256.h"
 #include "base/thread.h"
 #include "client/lib/membership.h"
+#include "client/cli/login/limits.h"
 #include "client/cli/login/login_call.h"
 #include "net/pki/pki_file.h"
 #include "net/tls/certificate.h"
@@ -613,6 +614,15 @@ static bool is_valid(const char *directory)
     return clock_wall_ms() / 1000 < read_validity(directory).until_s;
 }
 
+/* Returns the login ports in `state`, the contents of login.json. The caller releases `nodes`. */
+static struct login_endpoint read_endpoint(const char *directory, const json_t *state)
+{
+    return (struct login_endpoint){.address = text_of(state, "address"),
+                                   .directory = directory,
+                                   .ca_file = json_string_value(json_object_get(state, "ca_file")),
+                                   .nodes = json_incref(json_object_get(state, "nodes"))};
+}
+
 struct renewal {
     const char *directory;
     json_t *state; /* The contents of login.json. */
@@ -635,7 +645,17 @@ static lapse_result before_renewal(void *arg, json_t *body, struct lapse_error *
     struct renewal *renewal = arg;
     renewal->is_sent = true;
     CHECK(json_object_set_new(body, "is_retry", json_boolean(renewal->port.is_unanswered)) == 0);
+    CHECK(json_object_set_new(body, "refresh_token", json_string(text_of(renewal->state, "refresh_token"))) == 0);
     return write_renewal(renewal, true, error);
+}
+
+/* Stores the refresh token of a failed renewal. If the write fails, renew_certificate repeats it. */
+static void on_rotated(void *arg, const char *refresh_token)
+{
+    struct renewal *renewal = arg;
+    renewal->port.is_unanswered = false;
+    CHECK(json_object_set_new(renewal->state, "refresh_token", json_string(refresh_token)) == 0);
+    (void)lapse_is_ok(write_renewal(renewal, false, NULL));
 }
 
 /* Stores a renewal. The refresh token is written before the certificate, because an issuer may accept each token only
@@ -663,20 +683,15 @@ static lapse_result renew_certificate(const char *directory, json_t *state, stru
     lapse_result result = read_key(login_file(directory, "key.pem", path), &key, error);
     if (!lapse_is_ok(result))
         return result;
-    struct renewal renewal = {.directory = directory,
-                              .state = state,
-                              .port = {.address = text_of(state, "address"),
-                                       .directory = directory,
-                                       .ca_file = json_string_value(json_object_get(state, "ca_file")),
-                                       .nodes = json_incref(json_object_get(state, "nodes")),
-                                       .waits_for_quorum = !is_valid(directory),
-                                       .is_unanswered = json_is_true(json_object_get(state, "is_unanswered"))}};
+    struct renewal renewal = {.directory = directory, .state = state, .port = read_endpoint(directory, state)};
+    renewal.port.waits_for_quorum = !is_valid(directory);
+    renewal.port.is_unanswered = json_is_true(json_object_get(state, "is_unanswered"));
     char *csr = request_certificate(key);
     const struct login_request request = {.method = "Renew",
                                           .body =
-                                              json_pack("{s:s, s:s, s:s}", "login", text_of(state, "login"), "request",
-                                                        csr, "refresh_token", text_of(state, "refresh_token")),
+                                              json_pack("{s:s, s:s}", "login", text_of(state, "login"), "request", csr),
                                           .before_send = before_renewal,
+                                          .on_rotated = on_rotated,
                                           .arg = &renewal};
     result = login_call(&renewal.port, &request, &response, error);
     if (result.code == LAPSE_ABORTED)
@@ -692,7 +707,7 @@ static lapse_result renew_certificate(const char *directory, json_t *state, stru
     return result;
 }
 
-lapse_result login_keep(const char *directory, struct lapse_error *error)
+static lapse_result renew_if_due(const char *directory, struct lapse_error *error)
 {
     char path[LOGIN_PATH_SIZE];
     lapse_result result = lapse_ok();
@@ -710,11 +725,40 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
         json_decref(state);
     }
     file_unlock(lock);
+    return result;
+}
+
+lapse_result login_keep(const char *directory, struct lapse_error *error)
+{
+    const lapse_result result = renew_if_due(directory, error);
+    if (lapse_is_ok(result))
+        return result;
     bool is_still_valid = is_valid(directory);
     if (result.code == LAPSE_ABORTED && !is_still_valid)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED, "your certificate has expired and cannot be renewed: %s",
                           TOKEN_LOST);
     return result.code != LAPSE_UNAUTHENTICATED && is_still_valid ? lapse_ok() : result;
+}
+
+lapse_result login_revoke_token(const char *directory, const char *subject, struct lapse_error *error)
+{
+    char path[LOGIN_PATH_SIZE];
+    lapse_result result = lapse_ok();
+    json_t *response = NULL, *state = json_load_file(login_file(directory, "login.json", path), 0, NULL);
+    const char *name = text_of(state, "login"), *token = text_of(state, "refresh_token");
+    if (*token != '\0' && slice_equal(slice_of(name, strcspn(name, " ")), slice_str(subject))) {
+        struct login_endpoint port = read_endpoint(directory, state);
+        const struct login_request request = {
+            .method = "RevokeToken",
+            .body = json_pack("{s:s, s:s}", "issuer", text_of(state, "issuer"), "refresh_token", token),
+            .is_single_use = true};
+        port.deadline_ms = clock_boot_ms() + LIMIT_LOGIN_REVOKE_MS;
+        result = login_call(&port, &request, &response, error);
+        json_decref(port.nodes);
+    }
+    json_decref(response);
+    json_decref(state);
+    return result;
 }
 
 struct login_renewer {
@@ -740,7 +784,7 @@ static void *run_renewer(void *arg)
         pthread_mutex_unlock(&renewer->lock);
         if (stops)
             return NULL;
-        bool saved = lapse_is_ok(login_keep(renewer->directory, NULL));
+        bool saved = lapse_is_ok(renew_if_due(renewer->directory, NULL));
         pause_ms = saved ? CHECK_INTERVAL_MS : pause_ms < PAUSE_MS_MAX / 2 ? pause_ms * 2 : PAUSE_MS_MAX;
     }
 }

@@ -96,7 +96,11 @@ bool login_is_signer_removed(const char *directory);
  * are ignored while the certificate is valid. */
 lapse_result login_keep(const char *directory, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A thread that calls login_keep while a command runs, so that new calls and connections have a valid certificate. */
+/* Revokes the refresh token at the issuer, after a logout of `subject`. Does nothing if the directory has no refresh
+ * token of that subject. Returns the node's error, or UNAVAILABLE after LIMIT_LOGIN_REVOKE_MS. */
+lapse_result login_revoke_token(const char *directory, const char *subject, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* A thread that renews the login while a command runs, so that new calls and connections have a valid certificate. */
 struct login_renewer;
 /* Starts the thread, and copies `directory`. Returns NULL if no thread can be created; the login then expires with its
  * certificate. */

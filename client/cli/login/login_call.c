@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "client/lib/membership.h"
 #include "client/cli/login/login.h"
 #include "client/cli/login/login_targets.h"
@@ -111,6 +112,8 @@ static void start_request(struct probe *probe, const char *method, const char *b
     char url[URL_SIZE];
     (void)snprintf(url, sizeof url, "https://%s/lapse.v1.Authentication/%s",
                    uses_given_name ? selection->given : probe->target->address, method);
+    if (selection->port->deadline_ms != 0)
+        timeout_ms = (uint32_t)max_i64(min_i64(selection->port->deadline_ms - clock_boot_ms(), timeout_ms), 1);
     buf_clear(&probe->received);
     probe->is_sent = false;
     http_client_prepare(&probe->client, &(struct http_request){.url = url,
@@ -362,6 +365,14 @@ lapse_result login_describe(struct login_endpoint *port, json_t **response, stru
 
 /* --- sending a request -------------------------------------------------------------------------------------------- */
 
+static void deliver_rotated_token(const struct probe *probe, const struct login_request *request)
+{
+    json_t *failure = json_loadb((const char *)probe->received.data, probe->received.len, 0, NULL);
+    if (*get_string(failure, "refresh_token") != '\0')
+        request->on_rotated(request->arg, get_string(failure, "refresh_token"));
+    json_decref(failure);
+}
+
 /* Sends the request to the selected node. Sets `*has_response` if an HTTP response arrived. */
 static lapse_result send_request(struct selection *selection, const struct login_request *request, json_t **response,
                                  bool *has_response, struct lapse_error *error)
@@ -379,6 +390,8 @@ static lapse_result send_request(struct selection *selection, const struct login
     *has_response = code == CURLE_OK;
     if (lapse_is_ok(result))
         return result;
+    if (*has_response && request->on_rotated != NULL)
+        deliver_rotated_token(probe, request);
     if (*has_response)
         return lapse_fail(error, result.code, "%s", probe->error.message);
     selection->port->is_unanswered = selection->port->is_unanswered || probe->is_sent;

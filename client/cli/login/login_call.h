@@ -24,6 +24,7 @@ struct login_endpoint {
      * to respond to the next health check. */
     bool is_unanswered;
     bool waits_for_quorum; /* If true, a node without a quorum is checked again, for up to LIMIT_LOGIN_ELECTION_MS. */
+    int64_t deadline_ms; /* Time on the boot clock at which all requests time out; 0: only the usual timeouts apply. */
 };
 
 struct login_request {
@@ -33,6 +34,8 @@ struct login_request {
     /* Called before each time that the request is sent; may be NULL. It may change the body. A failure aborts the
      * call. */
     lapse_result (*before_send)(void *arg, json_t *body, struct lapse_error *error);
+    /* Called with the refresh token in an error response; may be NULL. */
+    void (*on_rotated)(void *arg, const char *refresh_token);
     void *arg;
 };
 

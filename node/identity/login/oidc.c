@@ -65,7 +65,7 @@ static void *run_worker(void *arg)
         if (request->is_wanted == NULL || request->is_wanted(request)) {
             provider_handle_request(&pool->provider, &provider_worker->client, request);
         } else {
-            request->fault = OIDC_SILENT;
+            request->fault = OIDC_FAILED;
             lapse_result result = lapse_fail(&request->error, LAPSE_CANCELLED, "the client has disconnected");
             (void)result;
         }

@@ -5,8 +5,9 @@
  *                     --mail--> that loop: request->mail.run
  *
  * Each provider has its own threads, queue and caches, so an unresponsive one delays no logins through the others. Each
- * request completes within the provider's `timeout`, however many are queued. The queue serves the requests' owners
- * (principals or client networks) round-robin, and renewals have priority (oidc_queue.h). */
+ * request completes within the provider's `timeout`, however many are queued. A renewal has that time three times: for
+ * the queue, for the exchange, and for confirming an outage. The queue serves the requests' owners (principals or
+ * client networks) round-robin, and renewals have priority (oidc_queue.h). */
 #ifndef LAPSE_NODE_IDENTITY_LOGIN_OIDC_H
 #define LAPSE_NODE_IDENTITY_LOGIN_OIDC_H
 
@@ -31,6 +32,7 @@ enum oidc_op {
     OIDC_DEVICE,  /* A device code. */
     OIDC_TOKEN,   /* A workload's identity token. Needs no network request while the keys are cached. */
     OIDC_REFRESH, /* A refresh token. Returns the current identity. */
+    OIDC_REVOKE,  /* Revokes a refresh token (RFC 7009). */
     OIDC_TRY      /* Tests whether logins through the issuer would work, without using the caches. */
 };
 
@@ -39,10 +41,14 @@ enum oidc_fault {
     OIDC_NO_FAULT,
     /* DEVICE: the code was not entered yet. With RESOURCE_EXHAUSTED, increase the polling interval by 5 s. */
     OIDC_PENDING,
-    /* There was no response or an invalid one, or the provider rejects this cluster. The login stays valid. */
-    OIDC_SILENT,
-    OIDC_REFUSED, /* The provider rejects this person. The login is terminated. */
-    OIDC_BAD      /* The credential or its claims are not acceptable. The login is terminated. */
+    /* Any failure that is not listed below. The caller may have caused it, so the login gets no certificate, but it
+     * stays valid. */
+    OIDC_FAILED,
+    /* REFRESH: the provider is unavailable or rejects this cluster, also for a request that contains nothing from the
+     * caller. The login gets a certificate. */
+    OIDC_OUTAGE,
+    OIDC_REFUSED, /* The provider explicitly rejects this person. The login is terminated. */
+    OIDC_BAD      /* The credential is not acceptable; for REFRESH, its verified claims. The login is terminated. */
 };
 
 struct oidc_device {
@@ -65,7 +71,7 @@ struct oidc_request {
     struct slice sub; /* REFRESH: the login's subject. A token of another subject is OIDC_BAD. */
     uint32_t owner;   /* The owner for fair queueing: fair_queue_owner() of a principal, or a peer_network(). */
     /* Optional. Called on the provider's thread before the request is sent. If it returns false, the provider is not
-     * contacted, no code or token is consumed, and the fault is OIDC_SILENT. */
+     * contacted, no code or token is consumed, and the fault is OIDC_FAILED. */
     bool (*is_wanted)(const struct oidc_request *request);
 
     /* The response. `error.code` is LAPSE_OK on success. Otherwise its message is meant for the user who logs in. */
@@ -77,7 +83,7 @@ struct oidc_request {
     uint8_t token_fingerprint[SHA256_BYTES]; /* TOKEN: the hash that identifies the token. */
     struct slice
         /* The new refresh token, or empty if the provider returned none. After REFRESH the old token may be invalid,
-         * even if the fault is OIDC_SILENT. */
+         * even if the request has failed. */
         new_refresh_token;
     struct slice authorization_endpoint; /* DESCRIBE: includes the issuer's authorization parameters. */
     bool has_device;                     /* DESCRIBE: the provider supports the device flow. */

@@ -31,7 +31,7 @@ static bool is_current(const struct provider_call *call)
 
 static lapse_result fail_unreachable(struct provider_call *call, const char *reason)
 {
-    return CALL_FAIL(call, OIDC_SILENT, LAPSE_UNAVAILABLE,
+    return CALL_FAIL(call, OIDC_FAILED, LAPSE_UNAVAILABLE,
                      "cannot query issuer %.*s from this node: %s. Retry, or contact an operator", ISSUER_NAME(call),
                      reason);
 }
@@ -48,10 +48,18 @@ lapse_result provider_fetch(struct provider_call *call, const char *url, const s
     request.timeout_ms = left_ms > 0 ? (uint32_t)left_ms : 0;
     CURLcode code = left_ms > 0 ? http_client_send(call->client, &request, status) : CURLE_OPERATION_TIMEDOUT;
     lapse_result result = lapse_ok();
+    call->suggests_outage = code != CURLE_OK && code != CURLE_ABORTED_BY_CALLBACK;
     if (code == CURLE_OK)
         *json = json_loadb((const char *)response.data, response.len, JSON_REJECT_DUPLICATES, NULL);
     else if (code == CURLE_ABORTED_BY_CALLBACK)
-        result = CALL_FAIL(call, OIDC_SILENT, LAPSE_CANCELLED, "this node is stopping; log in at another node");
+        result = CALL_FAIL(call, OIDC_FAILED, LAPSE_CANCELLED, "this node is stopping; log in at another node");
+    else if (code == CURLE_PEER_FAILED_VERIFICATION)
+        result =
+            CALL_FAIL(call, OIDC_FAILED, LAPSE_UNAVAILABLE,
+                      "cannot query issuer %.*s from this node: its TLS certificate is untrusted, expired or for "
+                      "another host. For a private CA, an operator must set the issuer's ca-file; see login.issuers in "
+                      "lapsed.conf(5)",
+                      ISSUER_NAME(call));
     else
         result = fail_unreachable(call, code == CURLE_WRITE_ERROR ? "its response is too large"
                                                                   : http_client_fault(call->client, code));
@@ -70,6 +78,7 @@ static lapse_result fetch_document(struct provider_call *call, const char *url, 
         (void)snprintf(reason, sizeof reason,
                        status == 200 ? "its response is not a JSON object" : "it returned HTTP %ld", status);
         result = fail_unreachable(call, reason);
+        call->suggests_outage = provider_status_suggests_outage(status);
         json_decref(read);
     } else if (lapse_is_ok(result)) {
         *json = read;
@@ -96,7 +105,7 @@ static lapse_result fetch_metadata(struct provider_call *call, json_t **metadata
         *metadata = read;
         return result;
     }
-    result = CALL_FAIL(call, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+    result = CALL_FAIL(call, OIDC_FAILED, LAPSE_FAILED_PRECONDITION,
                        "issuer %.*s identifies itself as %.128s in its discovery document; an operator must set the "
                        "issuer's url to that value",
                        ISSUER_NAME(call), name != NULL ? name : "nothing");
@@ -160,7 +169,7 @@ const char *provider_endpoint(struct provider_call *call, const char *member)
     if (url != NULL && may_lead_to(call->request->issuer->url, slice_str(url)))
         return url;
     lapse_result result =
-        CALL_FAIL(call, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+        CALL_FAIL(call, OIDC_FAILED, LAPSE_FAILED_PRECONDITION,
                   "issuer %.*s does not publish %s with an https URL, so it cannot be used for this operation",
                   ISSUER_NAME(call), member);
     (void)result;
@@ -259,11 +268,33 @@ lapse_result provider_verify(struct provider_call *call, struct slice token, enu
     }
     if (lapse_is_ok(result))
         return result;
-    /* The token of a renewal has just come from the issuer itself, so a problem with the issuer's clock or keys must
-     * not terminate the login. */
-    if (request->op == OIDC_REFRESH && result.code != LAPSE_UNAUTHENTICATED)
+    /* The token of a renewal has just come from the issuer itself, so a problem with the issuer's clock, keys or
+     * settings must not terminate the login. */
+    if (request->op == OIDC_REFRESH)
         return fail_unreachable(call, error.message);
     return CALL_FAIL(call, OIDC_BAD, LAPSE_UNAUTHENTICATED, "%s", error.message);
+}
+
+/* --- Probes ------------------------------------------------------------------------------------------------------- */
+
+bool provider_find_probe(const struct provider_call *call, bool *is_down)
+{
+    lock_provider(call->provider);
+    const bool is_found = is_current(call) && call->provider->probed_ms > call->request->requested_ms;
+    if (is_found)
+        *is_down = call->provider->is_down;
+    unlock_provider(call->provider);
+    return is_found;
+}
+
+void provider_record_probe(const struct provider_call *call, bool is_down)
+{
+    lock_provider(call->provider);
+    if (is_current(call)) {
+        call->provider->probed_ms = clock_boot_ms();
+        call->provider->is_down = is_down;
+    }
+    unlock_provider(call->provider);
 }
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
@@ -275,7 +306,7 @@ static void clear_cache(struct provider *provider)
     token_keys_free(provider->keys);
     provider->metadata = NULL;
     provider->keys = NULL;
-    provider->metadata_ms = provider->keys_ms = 0;
+    provider->metadata_ms = provider->keys_ms = provider->probed_ms = 0;
 }
 
 void provider_init(struct provider *provider, const struct oidc_options *options, const char *trust_domain)

@@ -1,6 +1,7 @@
 /* Handles one login: sends the client's credential to the provider, and obtains the client's identity. */
 #include <openssl/crypto.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "base/base64.h"
 #include "base/check.h"
@@ -12,6 +13,7 @@
 
 /* URL encoding may turn each byte of a credential into three. */
 #define FORM_BYTES_MAX (4u * LIMIT_IDENTITY_TOKEN)
+#define PKCE_SIZE BASE64_SIZE(SHA256_BYTES)
 #define DEVICE_INTERVAL_S 5 /* RFC 8628, 3.2 */
 
 /* --- Forms -------------------------------------------------------------------------------------------------------- */
@@ -74,43 +76,68 @@ static struct curl_slist *add_client_authentication(struct provider_call *call, 
 
 /* --- Refusals (RFC 6749, 5.2, and RFC 8628, 3.5) ------------------------------------------------------------------ */
 
+/* Returns whether `code` is in a NULL-terminated list. */
+static bool is_one_of(const char *code, const char *const *codes)
+{
+    while (*codes != NULL && strcasecmp(code, *codes) != 0)
+        codes++;
+    return *codes != NULL;
+}
+
+/* Returns the OAuth error code of a response, or NULL if it has none. Gateways put the name of the HTTP status into the
+ * same member. */
+static const char *find_error_code(const json_t *response)
+{
+    static const char *const status_names[] = {"", "Unauthorized", "Forbidden", NULL};
+    const char *code = json_string_value(json_object_get(response, "error"));
+    if (code == NULL || is_one_of(code, status_names))
+        return NULL;
+    return lapse_is_ok(printable_validate(slice_str(code), LIMIT_CLAIM, "error", NULL)) ? code : NULL;
+}
+
 static lapse_result report_refusal(struct provider_call *call, const json_t *response, long status)
 {
-    static const char *const persons[] = {"invalid_grant",  "access_denied",        "expired_token",
-                                          "login_required", "interaction_required", "consent_required"};
-    const char *error_code = json_string_value(json_object_get(response, "error"));
+    static const char *const person_errors[] = {"invalid_grant",
+                                                "access_denied",
+                                                "expired_token",
+                                                "login_required",
+                                                "interaction_required",
+                                                "consent_required",
+                                                NULL};
+    static const char *const client_errors[] = {"invalid_client", "unauthorized_client", NULL};
+    static const char *const server_errors[] = {"server_error", "temporarily_unavailable", NULL};
+    const enum oidc_op op = call->request->op;
+    const char *code = find_error_code(response);
     const char *more = json_string_value(json_object_get(response, "error_description"));
-    bool of_client = error_code != NULL &&
-                     (strcmp(error_code, "invalid_client") == 0 || strcmp(error_code, "unauthorized_client") == 0);
-    /* Some providers reject a removed person without an error code, or with a nonstandard one. Status 401 normally
-     * refers to the client secret (RFC 6749, 5.2), so it counts as a rejection of the person only with an error code
-     * that is not about the client. */
-    bool is_rejected =
-        error_code == NULL ? status == 400 || status == 403 : (status == 401 || status == 403) && !of_client;
-    if (is_rejected && call->request->op == OIDC_REFRESH)
-        return CALL_FAIL(call, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
-                         "issuer %.*s refused to renew this login; log in again", ISSUER_NAME(call));
-    if (error_code == NULL || !lapse_is_ok(printable_validate(slice_str(error_code), LIMIT_CLAIM, "error", NULL)))
-        return CALL_FAIL(call, OIDC_SILENT, LAPSE_UNAVAILABLE, "issuer %.*s returned HTTP %ld; retry later",
-                         ISSUER_NAME(call), status);
-    if (more == NULL || !lapse_is_ok(printable_validate(slice_str(more), LIMIT_REASON, "error", NULL)))
-        more = error_code;
-    if (strcmp(error_code, "authorization_pending") == 0)
+    if (code != NULL && strcmp(code, "authorization_pending") == 0)
         return CALL_FAIL(call, OIDC_PENDING, LAPSE_UNAVAILABLE, "the device code has not been entered yet");
-    if (strcmp(error_code, "slow_down") == 0)
+    if (code != NULL && strcmp(code, "slow_down") == 0)
         return CALL_FAIL(call, OIDC_PENDING, LAPSE_RESOURCE_EXHAUSTED,
                          "polling too frequently; increase the interval by 5 s");
-    for (size_t i = 0; i < ARRAY_LEN(persons); i++)
-        is_rejected = is_rejected || strcmp(error_code, persons[i]) == 0;
-    if (is_rejected || (call->request->op == OIDC_TRY && !of_client))
+    if (code == NULL || status == 404 || status == 429 || status >= 500) {
+        call->suggests_outage = provider_status_suggests_outage(status);
+        return CALL_FAIL(call, OIDC_FAILED, LAPSE_UNAVAILABLE, "issuer %.*s returned HTTP %ld; retry later%s",
+                         ISSUER_NAME(call), status, op == OIDC_REFRESH ? ", or log in again" : "");
+    }
+    if (more == NULL || !lapse_is_ok(printable_validate(slice_str(more), LIMIT_REASON, "error", NULL)))
+        more = code;
+    const bool is_about_client = is_one_of(code, client_errors), is_about_server = is_one_of(code, server_errors);
+    call->suggests_outage = is_about_client || is_about_server;
+    /* Some providers reject a removed person with a nonstandard error code and the status 401 or 403. */
+    if (!call->suggests_outage && (is_one_of(code, person_errors) || status == 401 || status == 403 || op == OIDC_TRY))
         return CALL_FAIL(call, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
                          "issuer %.*s rejected this login: %.160s; log in again", ISSUER_NAME(call), more);
-    return CALL_FAIL(call, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+    if (is_about_server || (op == OIDC_REFRESH && !is_about_client))
+        return CALL_FAIL(call, OIDC_FAILED, LAPSE_UNAVAILABLE,
+                         "issuer %.*s returned an error: %.160s; retry later, or log in again", ISSUER_NAME(call),
+                         more);
+    return CALL_FAIL(call, OIDC_FAILED, LAPSE_FAILED_PRECONDITION,
                      "issuer %.*s rejected this cluster as a client: %.128s; an operator must check client_id, the "
                      "redirect address and client-secret-file against the provider",
                      ISSUER_NAME(call), more);
 }
 
+/* Posts a form as this cluster. If `response` is NULL, the body of a successful response is ignored. */
 static lapse_result post_form(struct provider_call *call, const char *endpoint, struct buf *form, json_t **response)
 {
     long status = 0;
@@ -121,12 +148,11 @@ static lapse_result post_form(struct provider_call *call, const char *endpoint, 
     struct curl_slist *headers = add_client_authentication(call, form);
     lapse_result result = provider_fetch(call, url, form, headers, &read, &status);
     curl_slist_free_all(headers);
-    if (lapse_is_ok(result) && (status != 200 || !json_is_object(read))) {
+    if (lapse_is_ok(result) && (status != 200 || (response != NULL && !json_is_object(read))))
         result = report_refusal(call, read, status);
-        json_decref(read);
-    } else if (lapse_is_ok(result)) {
-        *response = read;
-    }
+    else if (lapse_is_ok(result) && response != NULL)
+        *response = json_incref(read);
+    json_decref(read);
     return result;
 }
 
@@ -158,7 +184,7 @@ static lapse_result add_userinfo(struct provider_call *call, const char *access_
     curl_slist_free_all(headers);
     const char *userinfo_sub = json_string_value(json_object_get(info, "sub"));
     if (lapse_is_ok(result) && (status != 200 || userinfo_sub == NULL))
-        result = CALL_FAIL(call, OIDC_SILENT, LAPSE_UNAVAILABLE,
+        result = CALL_FAIL(call, OIDC_FAILED, LAPSE_UNAVAILABLE,
                            "issuer %.*s did not identify the user (userinfo: HTTP %ld)", ISSUER_NAME(call), status);
     else if (lapse_is_ok(result) && (sub == NULL || strcmp(userinfo_sub, sub) != 0))
         result = CALL_FAIL(call, OIDC_BAD, LAPSE_UNAUTHENTICATED,
@@ -193,7 +219,7 @@ static lapse_result identify_subject(struct provider_call *call, const json_t *v
     if (request->op == OIDC_REFRESH && !is_missing(&claims, name))
         name = request->issuer->person.id;
     if (request->op == OIDC_REFRESH && is_missing(&claims, name))
-        return CALL_FAIL(call, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+        return CALL_FAIL(call, OIDC_FAILED, LAPSE_FAILED_PRECONDITION,
                          "issuer %.*s did not return the claim %.*s, which identifies users; an operator must check "
                          "the issuer's document",
                          ISSUER_NAME(call), (int)name.len, (const char *)name.data);
@@ -241,7 +267,7 @@ static lapse_result take_tokens(struct provider_call *call, const json_t *respon
     else if (request->op == OIDC_REFRESH && has_userinfo)
         verified = json_pack("{s:s%}", "sub", request->sub.data, request->sub.len);
     else
-        result = CALL_FAIL(call, OIDC_BAD, LAPSE_FAILED_PRECONDITION,
+        result = CALL_FAIL(call, OIDC_FAILED, LAPSE_FAILED_PRECONDITION,
                            "issuer %.*s did not identify the user in an identity token or in userinfo; log in again, "
                            "and ask an operator to allow the openid scope at the provider",
                            ISSUER_NAME(call));
@@ -255,25 +281,49 @@ static lapse_result take_tokens(struct provider_call *call, const json_t *respon
     return result;
 }
 
+/* Returns the PKCE verifier of a device login, for providers that require one. It is the hash of the login's new public
+ * key, which the provider never receives. Any node can therefore redeem the device code, but only for that key. */
+static struct slice derive_device_verifier(const struct oidc_request *request, char verifier[PKCE_SIZE])
+{
+    base64url_encode(slice_of(request->key, sizeof request->key), verifier);
+    return slice_str(verifier);
+}
+
 static lapse_result exchange_grant(struct provider_call *call)
 {
     static const char *const grants[] = {[OIDC_CODE] = "authorization_code",
                                          [OIDC_DEVICE] = "urn:ietf:params:oauth:grant-type:device_code",
                                          [OIDC_REFRESH] = "refresh_token"};
     const struct oidc_request *request = call->request;
+    char verifier[PKCE_SIZE];
     struct buf form;
     json_t *response = NULL;
     buf_init(&form, FORM_BYTES_MAX);
     add_form_field(call, &form, "grant_type", slice_str(grants[request->op]));
     add_form_field(call, &form, "code", request->code);
-    add_form_field(call, &form, "code_verifier", request->code_verifier);
+    add_form_field(call, &form, "code_verifier",
+                   request->op == OIDC_DEVICE ? derive_device_verifier(request, verifier) : request->code_verifier);
     add_form_field(call, &form, "redirect_uri", request->redirect_uri);
     add_form_field(call, &form, "device_code", request->device_code);
     add_form_field(call, &form, "refresh_token", request->refresh_token);
+    /* A timeout can lose a rotated refresh token, so the time in the queue must not shorten the exchange. */
+    if (request->op == OIDC_REFRESH && clock_boot_ms() < call->deadline_ms)
+        call->deadline_ms = clock_boot_ms() + call->provider->options->timeout_ms;
     lapse_result result = post_form(call, "token_endpoint", &form, &response);
     if (lapse_is_ok(result))
         result = take_tokens(call, response);
     json_decref(response);
+    buf_wipe(&form);
+    return result;
+}
+
+static lapse_result revoke_token(struct provider_call *call)
+{
+    struct buf form;
+    buf_init(&form, FORM_BYTES_MAX);
+    add_form_field(call, &form, "token", call->request->refresh_token);
+    add_form_field(call, &form, "token_type_hint", slice_str("refresh_token"));
+    const lapse_result result = post_form(call, "revocation_endpoint", &form, NULL);
     buf_wipe(&form);
     return result;
 }
@@ -349,6 +399,17 @@ static uint32_t read_ms(const json_t *response, const char *member, int64_t othe
     return (uint32_t)(seconds > 0 && seconds <= 86400 ? seconds : otherwise_s) * 1000;
 }
 
+static void add_device_challenge(struct provider_call *call, struct buf *form)
+{
+    char buf[PKCE_SIZE], challenge[PKCE_SIZE];
+    uint8_t hash[SHA256_BYTES];
+    const struct slice verifier = derive_device_verifier(call->request, buf);
+    sha256_of(&verifier, 1, hash);
+    base64url_encode(slice_of(hash, sizeof hash), challenge);
+    add_form_field(call, form, "code_challenge", slice_str(challenge));
+    add_form_field(call, form, "code_challenge_method", slice_str("S256"));
+}
+
 static lapse_result begin_device(struct provider_call *call)
 {
     struct oidc_device *device = &call->request->device;
@@ -358,6 +419,7 @@ static lapse_result begin_device(struct provider_call *call)
     buf_init(&form, FORM_BYTES_MAX);
     issuer_format_scope(call->request->issuer, has_offline_access(call), scope);
     add_form_field(call, &form, "scope", slice_str(scope));
+    add_device_challenge(call, &form);
     add_authorization_parameters(call, &form);
     lapse_result result = post_form(call, "device_authorization_endpoint", &form, &response);
     if (lapse_is_ok(result)) {
@@ -370,7 +432,7 @@ static lapse_result begin_device(struct provider_call *call)
         device->interval_ms = read_ms(response, "interval", DEVICE_INTERVAL_S);
         device->expires_ms = read_ms(response, "expires_in", 600);
         if (device->device_code.len == 0 || device->user_code.len == 0 || device->verification_uri.len == 0)
-            result = CALL_FAIL(call, OIDC_SILENT, LAPSE_UNAVAILABLE,
+            result = CALL_FAIL(call, OIDC_FAILED, LAPSE_UNAVAILABLE,
                                "issuer %.*s returned no device code; log in with the browser", ISSUER_NAME(call));
     }
     json_decref(response);
@@ -408,6 +470,30 @@ static lapse_result try_all(struct provider_call *call)
     return lapse_is_ok(result) && person ? try_client(call) : result;
 }
 
+/* Returns whether the provider is down. The caller of a renewal chooses its token and can delay it in the queue, so
+ * its failure proves nothing. The probe has fixed content, its own connection and its own timeout. It is the request
+ * with which `lapse issuer apply` has tested the working provider. */
+static bool confirm_outage(const struct provider_call *renewal)
+{
+    bool is_down = false;
+    if (provider_find_probe(renewal, &is_down))
+        return is_down;
+    struct oidc_request request = {.op = OIDC_TRY, .issuer = renewal->request->issuer};
+    struct provider_call probe = {.provider = renewal->provider,
+                                  .client = renewal->client,
+                                  .request = &request,
+                                  .deadline_ms = clock_boot_ms() + renewal->provider->options->timeout_ms};
+    CHECK(curl_easy_setopt(probe.client->curl, CURLOPT_FRESH_CONNECT, 1L) == CURLE_OK);
+    lapse_result result = provider_know(&probe);
+    if (lapse_is_ok(result))
+        result = try_client(&probe);
+    CHECK(curl_easy_setopt(probe.client->curl, CURLOPT_FRESH_CONNECT, 0L) == CURLE_OK);
+    is_down = !lapse_is_ok(result) && probe.suggests_outage;
+    provider_record_probe(&probe, is_down);
+    provider_leave(&probe);
+    return is_down;
+}
+
 /* --- Dispatch ----------------------------------------------------------------------------------------------------- */
 
 static lapse_result check_kind(struct provider_call *call)
@@ -415,7 +501,7 @@ static lapse_result check_kind(struct provider_call *call)
     bool person = issuer_names_people(call->request->issuer), device = call->request->issuer->device;
     enum oidc_op op = call->request->op;
     if (person == (op == OIDC_TOKEN))
-        return CALL_FAIL(call, OIDC_BAD, LAPSE_FAILED_PRECONDITION,
+        return CALL_FAIL(call, op == OIDC_REFRESH ? OIDC_FAILED : OIDC_BAD, LAPSE_FAILED_PRECONDITION,
                          person ? "issuer %.*s is for people; log in without a token"
                                 : "issuer %.*s is for workloads; log in with a token",
                          ISSUER_NAME(call));
@@ -470,7 +556,12 @@ void provider_handle_request(struct provider *provider, struct http_client *clie
         result = describe_provider(&call);
     else if (lapse_is_ok(result) && request->op == OIDC_BEGIN_DEVICE)
         result = begin_device(&call);
+    else if (lapse_is_ok(result) && request->op == OIDC_REVOKE)
+        result = revoke_token(&call);
     else if (lapse_is_ok(result) && request->op != OIDC_TOKEN)
         result = exchange_grant(&call);
+    if (!lapse_is_ok(result) && request->op == OIDC_REFRESH && request->fault == OIDC_FAILED && call.suggests_outage &&
+        confirm_outage(&call))
+        request->fault = OIDC_OUTAGE;
     finish_call(&call, result);
 }

@@ -11,6 +11,7 @@
 #include "net/listen.h"
 #include "proto/api/authzen.h"
 #include "proto/api/codec.h"
+#include "proto/api/json.h"
 #include "proto/api/json_call.h"
 
 #define SUSPECT_MS (3600LL * 1000)
@@ -62,14 +63,16 @@ static bool has_client(const struct oidc_request *oidc_request)
 /* Returns the request's owner for fair queueing. Forged codes take an issuer as long as real ones, and an attacker with
  * hundreds of addresses would get hundreds of shares of the issuer's time. All networks that have presented an invalid
  * credential therefore get a single share together, for an hour or until one of their users logs in or renews. Device
- * codes are issued to any caller, so device logins also get only a few shares. */
+ * codes are issued to any caller, and a provider accepts the revocation of any token, so these requests also get only
+ * a few shares. */
 static uint32_t owner_of(const struct login_exchange *exchange)
 {
     uint32_t network = limited_connection_network(http1_limited_connection(exchange->connection));
     const struct login_suspect *suspect = &exchange->port->suspects[network % LOGIN_SUSPECTS];
     if (suspect->network == network && clock_boot_ms() < suspect->until_ms)
         return SUSPECT_SHARE;
-    if (exchange->oidc_request.op == OIDC_BEGIN_DEVICE || exchange->oidc_request.op == OIDC_DEVICE)
+    const enum oidc_op op = exchange->oidc_request.op;
+    if (op == OIDC_BEGIN_DEVICE || op == OIDC_DEVICE || op == OIDC_REVOKE)
         return 1 + network % (DEVICE_SHARES - 1);
     return DEVICE_SHARES + network % (OIDC_SHARES - DEVICE_SHARES);
 }
@@ -94,7 +97,8 @@ lapse_result login_call_issuer(struct login_exchange *exchange, login_step next)
     exchange->oidc_request.mail.run = on_issuer_response;
     exchange->oidc_request.reply_to = core_mailbox(port->core);
     exchange->oidc_request.now_ms = core_time_ms(port->core);
-    exchange->oidc_request.is_wanted = has_client;
+    /* `lapse logout` waits only briefly, so a revocation continues without its client. */
+    exchange->oidc_request.is_wanted = exchange->oidc_request.op == OIDC_REVOKE ? NULL : has_client;
     if (exchange->oidc_request.owner == 0)
         exchange->oidc_request.owner = owner_of(exchange);
     memcpy(exchange->oidc_request.key, exchange->key, sizeof exchange->oidc_request.key);
@@ -168,8 +172,17 @@ static enum MHD_Result send_error(struct MHD_Connection *connection, unsigned st
 
 static enum MHD_Result refuse_exchange(struct login_exchange *exchange)
 {
-    return send_error(exchange->connection, json_call_http_status(exchange->error.code), exchange->error.code,
-                      exchange->error.message);
+    struct buf body;
+    buf_init(&body, SIZE_MAX);
+    CHECK(lapse_is_ok(json_call_status(exchange->error.code, exchange->error.message, NULL, &body)));
+    if (exchange->rotated_token.len > 0) {
+        body.len--; /* Reopen the JSON object. */
+        CHECK(lapse_is_ok(buf_printf(&body, ",\"refresh_token\":")) &&
+              lapse_is_ok(json_of_text(exchange->rotated_token, &body)) && lapse_is_ok(buf_printf(&body, "}")));
+    }
+    enum MHD_Result done = send_json(exchange->connection, json_call_http_status(exchange->error.code), &body);
+    buf_wipe(&body);
+    return done;
 }
 
 static enum MHD_Result send_response(struct login_exchange *exchange)

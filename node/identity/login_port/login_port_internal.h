@@ -65,6 +65,7 @@ struct login_exchange {
     struct buf login;    /* The existing lapse.v1.Login. */
     struct buf response; /* The response in protobuf. */
     struct lapse_error error;
+    struct slice rotated_token; /* A new refresh token that the client must receive with the error, or empty. */
 };
 
 struct login_method {

@@ -2,8 +2,10 @@
  *
  *   LogIn        issuer's document --> issuer: identify the caller --> LOG_IN --> certificate
  *   Renew        login --> issuer's document --> issuer: confirm the identity --> RENEW_LOGIN --> certificate
- *                                                  | no response, or no quorum: unchanged login ---^
- *                                                  ' rejected: LOG_OUT
+ *                                                  | confirmed outage: unchanged login -----------^
+ *                                                  | rejected: LOG_OUT
+ *                                                  ' any other failure: an error
+ *   RevokeToken  issuer's document --> issuer: revoke the refresh token
  *   BeginDevice  issuer's document --> issuer: a code to enter
  *   Describe     all issuers' documents (--> one issuer: the address for browsers)
  */
@@ -11,10 +13,12 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/log.h"
 #include "base/random.h"
 #include "base/wire.h"
 #include "node/limits.h"
 #include "node/identity/login_port/login_port_internal.h"
+#include "node/shared/metrics.h"
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"
 #include "proto/command/command.h"
@@ -280,14 +284,64 @@ static lapse_result on_logged_out(struct login_exchange *exchange)
     return lapse_fail(&exchange->error, LAPSE_UNAUTHENTICATED, "%s", LOGIN_HAS_ENDED);
 }
 
-/* The issuer may have exchanged the client's refresh token. If the new one did not reach the client, the next renewal
- * would terminate the login. Without a quorum, the client therefore gets the new token with the unchanged login. */
+static void log_renewal(const struct login_exchange *exchange, bool has_certificate)
+{
+    struct login login;
+    CHECK(lapse_is_ok(login_decode(buf_slice(&exchange->login), true, &login, NULL)));
+    metric_add(has_certificate ? METRIC_RENEWALS_UNCONFIRMED : METRIC_RENEWALS_FAILED, 1);
+    if (has_certificate)
+        log_warn("login renewed without confirmation", LOG_SLICE("principal", login.subject),
+                 LOG_SLICE("issuer", login.issuer), LOG_STR("error", exchange->error.message));
+    else
+        log_warn("login not renewed", LOG_SLICE("principal", login.subject), LOG_SLICE("issuer", login.issuer),
+                 LOG_STR("error", exchange->error.message));
+}
+
+/* Fails with `exchange->error`, and leaves the login unchanged. */
+static lapse_result fail_renewal(struct login_exchange *exchange)
+{
+    log_renewal(exchange, false);
+    exchange->rotated_token = exchange->oidc_request.new_refresh_token;
+    return lapse_failed(exchange->error.code);
+}
+
+/* Signs a certificate for the unchanged login, despite `exchange->error`. */
+static lapse_result renew_unconfirmed(struct login_exchange *exchange)
+{
+    exchange->next = NULL;
+    if (!lapse_is_ok(respond_with_certificate(exchange, buf_slice(&exchange->login), true)))
+        return fail_renewal(exchange);
+    log_renewal(exchange, true);
+    return lapse_ok();
+}
+
+/* Returns whether the failed RENEW_LOGIN is known to have the groups that the login already has. */
+static bool has_unchanged_groups(const struct login_exchange *exchange)
+{
+    const struct core_call *call = exchange->call;
+    struct command command;
+    struct login stored, renewed;
+    if (call->op != CORE_LOG_IN ||
+        (exchange->oidc_request.identity.groups_omitted > 0 && !call->state.login_facts.has_final_groups))
+        return false;
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
+    CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &renewed, NULL)));
+    CHECK(lapse_is_ok(login_decode(buf_slice(&exchange->login), true, &stored, NULL)));
+    bool is_unchanged = renewed.n_groups == stored.n_groups;
+    for (uint32_t i = 0; i < stored.n_groups && is_unchanged; i++)
+        is_unchanged = slice_equal(renewed.groups[i], stored.groups[i]);
+    return is_unchanged;
+}
+
+/* Handles the result of committing a renewal that the issuer has confirmed. If the cluster lacks a quorum or capacity,
+ * the user still gets a certificate, unless it would prolong outdated groups. */
 static lapse_result unless_unavailable(struct login_exchange *exchange, lapse_result result)
 {
-    if (result.code != LAPSE_UNAVAILABLE && result.code != LAPSE_UNKNOWN && result.code != LAPSE_RESOURCE_EXHAUSTED)
+    if (lapse_is_ok(result))
         return result;
-    exchange->next = NULL;
-    return respond_with_certificate(exchange, buf_slice(&exchange->login), true);
+    const bool is_unavailable =
+        result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_UNKNOWN || result.code == LAPSE_RESOURCE_EXHAUSTED;
+    return is_unavailable && has_unchanged_groups(exchange) ? renew_unconfirmed(exchange) : fail_renewal(exchange);
 }
 
 static lapse_result on_renewed(struct login_exchange *exchange)
@@ -308,11 +362,14 @@ static lapse_result on_confirmed(struct login_exchange *exchange)
 {
     struct login login;
     CHECK(lapse_is_ok(login_decode(buf_slice(&exchange->login), true, &login, NULL)));
-    if (exchange->oidc_request.error.code == LAPSE_OK)
+    const enum oidc_fault fault = exchange->oidc_request.fault;
+    if (lapse_is_ok(handle_issuer_response(exchange)))
         return unless_unavailable(exchange, commit_login(exchange, COMMAND_RENEW_LOGIN, on_renewed));
-    if (exchange->oidc_request.fault == OIDC_SILENT)
-        return respond_with_certificate(exchange, buf_slice(&exchange->login), true);
-    if (exchange->oidc_request.fault == OIDC_REFUSED && may_be_duplicate(exchange))
+    if (fault == OIDC_OUTAGE)
+        return renew_unconfirmed(exchange);
+    if (fault != OIDC_REFUSED && fault != OIDC_BAD)
+        return fail_renewal(exchange);
+    if (fault == OIDC_REFUSED && may_be_duplicate(exchange))
         return lapse_fail(&exchange->error, LAPSE_ABORTED,
                           "the provider rejected the refresh token, which an earlier request may have used; log in "
                           "again (lapse login)");
@@ -371,6 +428,25 @@ static lapse_result begin_renew(struct login_exchange *exchange)
     call->method = exchange->method->path;
     call->state.login_name = core_call_keep(call, slice_str(request->login));
     return login_call_core(exchange, call, on_login);
+}
+
+/* --- RevokeToken -------------------------------------------------------------------------------------------------- */
+
+static lapse_result request_revocation(struct login_exchange *exchange)
+{
+    const lapse_v1_RevokeTokenRequest *request = exchange->request;
+    const lapse_result result = find_issuer(exchange, slice_str(request->issuer));
+    exchange->oidc_request.op = OIDC_REVOKE;
+    exchange->oidc_request.refresh_token = slice_str(request->refresh_token);
+    return lapse_is_ok(result) ? login_call_issuer(exchange, handle_issuer_response) : result;
+}
+
+static lapse_result begin_revoke_token(struct login_exchange *exchange)
+{
+    const lapse_v1_RevokeTokenRequest *request = exchange->request;
+    if (request->refresh_token[0] == '\0')
+        return lapse_fail(&exchange->error, LAPSE_INVALID_ARGUMENT, "the request must contain a refresh token");
+    return request_issuers(exchange, request->issuer, request_revocation);
 }
 
 /* --- BeginDevice -------------------------------------------------------------------------------------------------- */
@@ -480,6 +556,8 @@ const struct login_method login_methods[] = {
     {"/lapse.v1.Authentication/LogIn", lapse_v1_LogInRequest_fields, sizeof(lapse_v1_LogInRequest), begin_log_in},
     {"/lapse.v1.Authentication/Renew", lapse_v1_RenewLoginRequest_fields, sizeof(lapse_v1_RenewLoginRequest),
      begin_renew},
+    {"/lapse.v1.Authentication/RevokeToken", lapse_v1_RevokeTokenRequest_fields, sizeof(lapse_v1_RevokeTokenRequest),
+     begin_revoke_token},
     {"/lapse.v1.Authentication/BeginDevice", lapse_v1_BeginDeviceRequest_fields, sizeof(lapse_v1_BeginDeviceRequest),
      begin_device},
 };

@@ -230,6 +230,7 @@ class Issuers(unittest.TestCase):
         proof = {"rules": device, "device_code": begun["device_code"]}
         self.check(node.ask("device", self.issuer, **proof), "pending", "UNAVAILABLE")
         self.issuer.type_code(begun["user_code"], "dev1")
+        self.check(node.ask("device", self.issuer, **proof, key=KEY + 1), "refused", "UNAUTHENTICATED")  # PKCE
         self.assertEqual(
             self.check(node.ask("device", self.issuer, **proof), "none", "OK")["subject"], "user:dev1@corp.example"
         )
@@ -267,7 +268,7 @@ class Issuers(unittest.TestCase):
             self.check(node.ask("token", self.issuer, rules=rules, token=self.issuer.job_token("job")), "none", "OK")
         self.assertEqual(self.issuer.requests, [])
 
-    def test_unresponsive_provider_delays_each_request_by_one_timeout(self):
+    def test_unresponsive_provider_causes_timeouts_that_do_not_add_up(self):
         """Each request fails at its own timeout, however many requests are waiting. Existing logins remain valid."""
         node = self.node(timeout="2s")
         self.issuer.silent = True
@@ -277,7 +278,14 @@ class Issuers(unittest.TestCase):
         )
         self.assertLess(time.monotonic() - begin, 60, "the 50 timeouts of 2 s must not add up")
         for response in responses:
-            self.check(response, "silent", "UNAVAILABLE", "Retry")
+            self.check(response, "outage", "UNAVAILABLE", "Retry")
+
+    def test_a_timeout_in_the_queue_is_no_outage(self):
+        """The renewals of one login run one at a time, so its user can delay them beyond the timeout."""
+        node, renew = self.node(timeout="5s"), self.issuer.renew
+        self.issuer.renew = lambda form: time.sleep(0.5) or renew(form)
+        responses = node.ask_all(*[question("refresh", self.issuer, refresh_token="r", sub="sub-dev1")] * 20)
+        self.assertEqual({response["fault"] for response in responses}, {"refused", "failed"})
 
     def test_requests_to_a_provider_run_concurrently(self):
         """The codes are invalid. The provider sends its first response only after it has received all four requests."""
@@ -302,6 +310,7 @@ class Issuers(unittest.TestCase):
         pki = Pki(self.enterContext(tempfile.TemporaryDirectory()))
         pki.issue("provider", "web/provider", ["login.example"])
         self.issuer.at("login.example", *pki.files("provider")[:2])
+        self.check(self.node(environment=environment).ask("describe", self.issuer), "failed", "UNAVAILABLE", "ca-file")
         node = self.node(environment=environment, ca_file=pki.dir / "ca.pem")
         self.check(
             node.ask("code", self.issuer, code="made-up", code_verifier="v" * 43, redirect_uri=REDIRECT),
@@ -315,7 +324,7 @@ class Issuers(unittest.TestCase):
         self.issuer.silent = True
         self.assertEqual(node.say(question("describe", self.issuer)), "asked\n")
         begin = time.monotonic()
-        self.check(json.loads(node.say("end"))[0], "silent", "CANCELLED", "another node")
+        self.check(json.loads(node.say("end"))[0], "failed", "CANCELLED", "another node")
         self.assertLess(time.monotonic() - begin, 30)
 
     def test_malformed_responses_end_no_login(self):
@@ -323,33 +332,31 @@ class Issuers(unittest.TestCase):
         login = self.check(self.log_in(node), "none", "OK")
         renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")
         self.issuer.huge = True
-        self.check(renew(), "silent", "UNAVAILABLE", "too large")
+        self.check(renew(), "outage", "UNAVAILABLE", "too large")
         self.issuer.huge, self.issuer.status = False, 503
-        self.check(renew(), "silent", "UNAVAILABLE", "HTTP 503")
+        self.check(renew(), "outage", "UNAVAILABLE", "HTTP 503")
         self.issuer.status, self.issuer.refuses = None, "invalid_client"
-        self.check(renew(), "silent", "FAILED_PRECONDITION", "client-secret-file")
+        self.check(renew(), "outage", "FAILED_PRECONDITION", "client-secret-file")
         self.issuer.refuses, self.issuer.short_tokens, self.issuer.userinfo_refuses = None, True, True
-        half = self.check(renew(), "silent", "UNAVAILABLE", "userinfo")
+        half = self.check(renew(), "failed", "UNAVAILABLE", "userinfo")
         self.issuer.userinfo_refuses = False
         # The provider exchanged the refresh token for a new one before it stopped responding.
         login = self.check(
             node.ask("refresh", self.issuer, refresh_token=half["refresh_token"], sub="sub-dev1"), "none", "OK"
         )
 
-    def test_refusal_with_a_missing_or_unusual_error_code_ends_the_login(self):
+    def test_only_a_refusal_with_an_error_code_ends_the_login(self):
         node = self.node()
         login = self.check(self.log_in(node), "none", "OK")
         renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")
-        for self.issuer.status in 400, 403:
-            self.check(renew(), "refused", "UNAUTHENTICATED", "log in again")
-        self.issuer.status = 401  # Status 401 may mean that the cluster's client secret is wrong.
-        self.check(renew(), "silent", "UNAVAILABLE", "HTTP 401")
+        for self.issuer.status in 400, 401, 403:
+            self.check(renew(), "failed", "UNAVAILABLE", f"HTTP {self.issuer.status}")
         self.issuer.status = None
         for self.issuer.refuses_with in 401, 403:
             self.issuer.refuses = "account_disabled"
             self.check(renew(), "refused", "UNAUTHENTICATED", "log in again")
             self.issuer.refuses = "invalid_client"
-            self.check(renew(), "silent", "FAILED_PRECONDITION", "client-secret-file")
+            self.check(renew(), "outage", "FAILED_PRECONDITION", "client-secret-file")
 
     def test_issuer_misconfiguration_ends_no_login(self):
         """Covers faults in the issuer's clock, its keys and the issuer document. Unlike invalid claims that a user has
@@ -369,13 +376,13 @@ class Issuers(unittest.TestCase):
 
         for wrong_s, words in (120, "clock"), (-600, "expired"):
             self.issuer.clock = lambda: time.time() + wrong_s
-            renew("silent", "UNAVAILABLE", words)
+            renew("failed", "UNAVAILABLE", words)
             self.check(self.log_in(node), "bad", "UNAUTHENTICATED", words)
         self.issuer.clock = time.time
         self.issuer.foreign_keys = True
-        renew("silent", "UNAVAILABLE", "not signed by a key")
+        renew("failed", "UNAVAILABLE", "not signed by a key")
         self.issuer.foreign_keys = False
-        renew("silent", "FAILED_PRECONDITION", "preferred_usernam,", rules={"person": {"name": "preferred_usernam"}})
+        renew("failed", "FAILED_PRECONDITION", "preferred_usernam,", rules={"person": {"name": "preferred_usernam"}})
         renew("none", "OK", "")
         self.issuer.people["dev1"]["email"] = "dev1 @corp"
         renew("bad", "INVALID_ARGUMENT", "")
@@ -405,4 +412,4 @@ class Issuers(unittest.TestCase):
             file.write(self.issuer.client_secret + "\n")
             file.flush()
             self.check(self.log_in(self.node(client_secret_file=file.name)), "none", "OK")
-        self.check(self.log_in(self.node()), "silent", "FAILED_PRECONDITION", "invalid_client")
+        self.check(self.log_in(self.node()), "failed", "FAILED_PRECONDITION", "invalid_client")

@@ -21,13 +21,9 @@ from tests.support.proxies import Process
 EXIT_UNAUTHENTICATED, EXIT_UNAVAILABLE = 2, 4
 
 
-def login_file(person, name):
-    return next(person.home.glob("lapse/login-*")) / name
-
-
 def renew(person, code=0):
     """Runs a command that must renew the certificate first. A missing certificate counts as expired."""
-    login_file(person, "certificate.pem").unlink(missing_ok=True)
+    person.login_file("certificate.pem").unlink(missing_ok=True)
     return person.lapse("whoami", "--timeout", f"{WAIT_TIMEOUT_S}s", code=code)
 
 
@@ -85,7 +81,7 @@ class Failover(unittest.TestCase):
         self.start_cluster()
         self.dev.log_in()
         self.dev.lapse("whoami")
-        before = login_file(self.dev, "certificate.pem").read_text()
+        before = self.dev.login_file("certificate.pem").read_text()
         (signer,) = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in before)
         signer.kill()
         self.cluster.lapse("operator", "cluster", "remove-node", signer.id)
@@ -99,11 +95,11 @@ class Failover(unittest.TestCase):
         )
         self.assertIn("user:dev1", self.dev.lapse("whoami", "--timeout", f"{WAIT_TIMEOUT_S}s"))
         self.assertNotIn(
-            self.cluster.signer(signer, "pem").read_text(), login_file(self.dev, "certificate.pem").read_text()
+            self.cluster.signer(signer, "pem").read_text(), self.dev.login_file("certificate.pem").read_text()
         )
 
         address, requests = self.serve_as(f"node{signer.id}")
-        file = login_file(self.dev, "login.json")
+        file = self.dev.login_file("login.json")
         file.write_text(json.dumps(json.loads(file.read_text()) | {"address": address, "nodes": None}))
         self.assertIn(f"{address}: the node was removed", renew(self.dev, code=EXIT_UNAVAILABLE))
         self.assertEqual(requests, [])
@@ -113,8 +109,8 @@ class Failover(unittest.TestCase):
         self.dev.log_in()
         self.cluster.lapse("operator", "cluster", "roles", "set", "user:dev1", "auditor", "--yes")
         for name, copy in zip(("certificate.pem", "key.pem"), self.cluster.pki.files("login")):
-            copy.write_text(login_file(self.dev, name).read_text())
-        chain = login_file(self.dev, "certificate.pem").read_text()
+            copy.write_text(self.dev.login_file(name).read_text())
+        chain = self.dev.login_file("certificate.pem").read_text()
         (signer,) = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in chain)
         signer.kill()
         self.cluster.nodes.remove(signer)
@@ -187,7 +183,7 @@ class Failover(unittest.TestCase):
             eventually("node 1 has lost its quorum", lambda: not first.is_ready())
 
         def prefer_first_node(person):
-            file = login_file(person, "login.json")
+            file = person.login_file("login.json")
             state = json.loads(file.read_text())
             state["nodes"] |= {"preferred": self.addresses[0]}
             file.write_text(json.dumps(state))
@@ -269,7 +265,7 @@ class Failover(unittest.TestCase):
 
         # If the provider accepts the refresh token again, the same command succeeds at another node.
         self.dev.log_in()
-        learned = json.loads(login_file(self.dev, "login.json").read_text())["nodes"]["login_addresses"]
+        learned = json.loads(self.dev.login_file("login.json").read_text())["nodes"]["login_addresses"]
         self.assertCountEqual(learned.split(","), [f"localhost:{port}" for port in self.cluster.login_ports])
         tokens = dict(self.issuer.refresh_tokens)
         self.issuer.meanwhile = lambda: (self.issuer.refresh_tokens.update(tokens), self.kill_calling_node())
@@ -278,14 +274,14 @@ class Failover(unittest.TestCase):
 
         # If the provider rejects the reused refresh token, no certificate is issued, the login is not terminated, and
         # the token is not presented again.
-        certificate = login_file(self.dev, "certificate.pem").read_text()
+        certificate = self.dev.login_file("certificate.pem").read_text()
         self.issuer.meanwhile = self.kill_calling_node
         self.assertIn("after a renewal was interrupted; log in again", renew(self.dev, code=EXIT_UNAUTHENTICATED))
         self.victims.get(timeout=WAIT_TIMEOUT_S)
         n_requests = len(self.issuer.requests)
         renew(self.dev, code=EXIT_UNAUTHENTICATED)
         self.assertEqual(len(self.issuer.requests), n_requests)
-        login_file(self.dev, "certificate.pem").write_text(certificate)
+        self.dev.login_file("certificate.pem").write_text(certificate)
         self.assertIn("user:dev1", self.dev.lapse("logins", "--timeout", f"{WAIT_TIMEOUT_S}s"))
 
     def test_a_learned_address_must_present_a_node_certificate_or_one_for_the_given_name(self):
@@ -307,7 +303,7 @@ class Failover(unittest.TestCase):
         self.dev.log_in()
         self.cluster.nodes[0].kill()
         self.wait_for_leader_among(self.cluster.nodes[1:])
-        file = login_file(self.dev, "login.json")
+        file = self.dev.login_file("login.json")
 
         def keep_only(address):
             state = json.loads(file.read_text())

@@ -2,17 +2,12 @@
 many users leave, an operator must confirm the revocations first."""
 
 import json
-import signal
-import socket
-import ssl
-import sys
 import unittest
 
-from tests.e2e.agent.programs import Programs, Target
+from tests.e2e.login.tcp_service import TcpService, echoes, request
 from tests.support import documents
-from tests.support.harness import LAPSE, LONG_LEASES, ROOT, WAIT_TIMEOUT_S, eventually, free_ports, run
+from tests.support.harness import LONG_LEASES, eventually, run
 from tests.support.login_cluster import Issuer, LoginCluster, Person
-from tests.support.proxies import Process, fetch
 from tests.support.webhook_receiver import Receiver
 
 POLICY = """
@@ -21,7 +16,6 @@ rules:
   - {name: dba, requesters: [group:dba], resources: [db/prod/*], approval: {automatic: true}}
   - {name: logs, requesters: [group:dba], resources: [logs/*], approval: {automatic: true}, outlives_basis: true}
 """
-echoes = Programs.echoes
 
 
 class Movers(unittest.TestCase):
@@ -35,35 +29,7 @@ class Movers(unittest.TestCase):
         (cluster.dir / "teams.yaml").write_text(POLICY)
         cluster.output("operator", "policy", "apply", cluster.dir / "teams.yaml")
         cluster.output("operator", "lifecycle", "set", "--movers", 1)
-
-        self.target = Target()
-        agent_port, self.port = free_ports(2)
-        certificate, key, ca = cluster.pki.files("proxy1")
-        (cluster.dir / "agent.conf").write_text(
-            f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
-            f"ca-file = {ca}\n"
-            "[point]\nid = orders\nscope = db/*\nlease-ms = 60000\ntermination = sessions\n"
-            f"state-directory = {cluster.dir}/agent\n"
-            f"[http]\nlisten = 127.0.0.1:{agent_port}\n"
-        )
-        self.addCleanup(
-            Process("agent", cluster.dir, LAPSE, "agent", "--config", cluster.dir / "agent.conf").start().stop
-        )
-        proxy = Process(
-            "proxy",
-            cluster.dir,
-            "env",
-            f"LAPSE_AGENT=http://127.0.0.1:{agent_port}",
-            sys.executable,
-            ROOT / "docs/examples/tcp_proxy.py",
-            self.port,
-            "127.0.0.1",
-            self.target.port,
-            "db/prod/orders",
-            *cluster.pki.files("node1"),
-        ).start()
-        self.addCleanup(proxy.stop, signal.SIGKILL)
-        eventually("the agent is ready", lambda: fetch(agent_port, "/readyz")[0] == 200)
+        self.service = TcpService(cluster, self.addCleanup)
 
     def hooks(self):
         path = self.cluster.dir / "webhooks.conf"
@@ -71,43 +37,12 @@ class Movers(unittest.TestCase):
         path.chmod(0o600)
         return path
 
-    def request(self, person, resource):
-        return person.lapse(
-            "request",
-            "--resource",
-            resource,
-            "--action",
-            "connect",
-            "--duration",
-            "1h",
-            "--reason",
-            "a slow query",
-            "--output",
-            "id",
-        ).strip()
-
     def connected_member(self, name):
         """Creates a member of the group, with a grant and a connection under that grant."""
         self.issuer.people[name], self.issuer.person = {"preferred_username": name, "groups": ["dba", "staff"]}, name
         person = Person(self.cluster, name)
         person.log_in()
-        person.grant = self.request(person, "db/prod/orders")
-        person.connection = eventually(f"{name} can connect", lambda: self.connect(person))
-        return person
-
-    def connect(self, person):
-        person.lapse("whoami")
-        login = next(person.home.rglob("certificate.pem")).parent
-        context = ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem")
-        context.load_cert_chain(login / "certificate.pem", login / "key.pem")
-        try:
-            client = context.wrap_socket(
-                socket.create_connection(("127.0.0.1", self.port), WAIT_TIMEOUT_S), server_hostname="localhost"
-            )
-        except OSError:
-            return None
-        self.addCleanup(client.close)
-        return client if echoes(client) else None
+        return self.service.open_session(person)
 
     def move(self, groups, *people):
         for person in people:
@@ -136,13 +71,13 @@ class Movers(unittest.TestCase):
     def test_mover_is_disconnected_and_many_movers_wait_for_an_operator(self):
         lapse_output = self.cluster.output
         first, *others = [self.connected_member(f"dba{i}") for i in range(1, 5)]
-        logs = self.request(first, "logs/orders")
+        logs = request(first, "logs/orders")
         self.assertRegex(first.lapse("get", first.grant), r"basis +role requester\n +basis +group:dba\n")
 
         self.move(["staff"], first)
-        eventually("the server has lost only this connection", lambda: self.target.n == 3)
+        eventually("the server has lost only this connection", lambda: self.service.target.n == 3)
         self.assertFalse(echoes(first.connection))
-        self.assertIsNone(self.connect(first))
+        self.assertIsNone(self.service.connect(first))
         self.assertRegex(first.lapse("get", first.grant), r"(?s)REVOKED.*reason +user:dba1 is no longer in group:dba")
         self.assertIn("ACTIVE", first.lapse("get", logs))
         eventually(

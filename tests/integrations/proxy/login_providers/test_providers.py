@@ -110,7 +110,7 @@ class Scenario(unittest.TestCase):
     def ended(self, session):
         eventually("the backend process has exited", lambda: session.pid not in self.server.backends("orders_read"))
 
-    def run_scenario(self, provider, **more):
+    def run_scenario(self, provider, sends_error_code=True, **more):
         """Runs the scenario with this provider. `more` has additional fields of the issuer document."""
         self.cluster.apply_issuer(provider, certificate="10s", **more)
         for name, groups in {"dev1": [], "dba1": ["dba"]}.items():
@@ -132,7 +132,11 @@ class Scenario(unittest.TestCase):
         dev.log_in_at(provider)
         session = self.enterContext(Connected(dev))
         provider.remove_person("dev1")
-        eventually("the provider's refusal ends the login", lambda: "log in again" in dev.lapse("whoami", code=None))
+        eventually("the login is not renewed", lambda: "log in again" in dev.lapse("whoami", code=None))
+        if not sends_error_code:  # A firewall could have sent the same response, so it terminates no session.
+            self.assertFalse(dev.renew())
+            self.assertEqual(session.ask("SELECT current_user"), "orders_read")
+            self.cluster.output("operator", "offboard", "user:dev1", "--reason", "has left", "--yes")
         self.ended(session)
 
     def stays_open_over_three_renewals(self, workstation, session):
@@ -154,7 +158,7 @@ class Scenario(unittest.TestCase):
         self.assertIn("PENDING", dev.lapse("get", grant))
 
     def test_glewlwyd_logins_give_access_until_it_is_removed(self):
-        self.run_scenario(self.enterContext(Glewlwyd(self.dir)))
+        self.run_scenario(self.enterContext(Glewlwyd(self.dir)), sends_error_code=False)
 
     def test_oidc_provider_logins_give_access_until_it_is_removed(self):
         self.run_scenario(self.enterContext(OidcProvider(self.dir)), consent=True)
