@@ -363,6 +363,8 @@ bool store_login_is_live(const struct store *store, struct slice principal, stru
 /* Sets `named[i]` for each group that a role assignment, a policy rule or an eligibility refers to. If several groups
  * match one prefix, marking one of them is sufficient. */
 void store_groups_named(const struct store *store, const struct slice *groups, uint32_t n, bool *named);
+/* Visits each group pattern of each deny rule. */
+void store_each_denied_group(const struct store *store, store_name_cb visit, void *arg);
 /* Returns the roles assigned to the principal's name, even if the principal is locked. The result distinguishes an
  * unknown caller from a locked caller, which may still give up its own access. */
 uint32_t store_roles_bound(const struct store *store, struct slice principal);

@@ -13,6 +13,7 @@
 #include "base/minmax.h"
 #include "client/cli/cluster_check.h"
 #include "client/cli/executable.h"
+#include "client/cli/deny_review.h"
 #include "client/cli/login/login_call.h"
 #include "client/cli/policy/yaml_tree.h"
 #include "client/lib/api.h"
@@ -127,6 +128,25 @@ static void try_issuer(struct cluster_check *check, const struct lapse_issuer *i
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "responds to every node that has a login port");
 }
 
+static void report_deny_gap(void *check, const char *issuer, const char *description)
+{
+    cluster_check_set_target(check, "issuer", "%s", issuer);
+    cluster_check_report(check, CLUSTER_CHECK_WARNING, DENY_REVIEW_REMEDY, "%s", description);
+}
+
+static void check_deny_rules(struct cluster_check *check)
+{
+    struct cli at_node = {.client = check->best->client, .timeout_ms = check->cli->timeout_ms};
+    struct deny_review review = {0};
+    struct lapse_error error;
+    if (lapse_is_ok(deny_review_load(&at_node, &review, &error)))
+        deny_review_each_gap(&review, report_deny_gap, check);
+    else
+        cluster_check_report(check, CLUSTER_CHECK_WARNING, "Run this command again.",
+                             "cannot compare the deny rules with only_groups: %s", error.message);
+    deny_review_free(&review);
+}
+
 void cluster_check_issuers(struct cluster_check *check)
 {
     const struct lapse_list_objects_args all = {.page_size = LIMIT_ISSUERS};
@@ -141,6 +161,8 @@ void cluster_check_issuers(struct cluster_check *check)
     }
     for (size_t i = 0; i < list.n_issuers; i++)
         try_issuer(check, &list.issuers[i]);
+    if (list.n_issuers > 0)
+        check_deny_rules(check);
     lapse_issuer_list_free(&list);
 }
 

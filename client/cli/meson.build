@@ -41,6 +41,7 @@ cli_sources = [
     'cluster.c',
     'commands.c',
     'completion.c',
+    'deny_review.c',
     'ended_calls.c',
     'exposures.c',
     'flags.c',

@@ -172,6 +172,53 @@ static lapse_result replace_groups(struct core_call *call, struct command *comma
     return lapse_ok();
 }
 
+struct deny_search {
+    const struct login *login;
+    struct slice groups; /* Groups of the user, separated by spaces. */
+    struct slice evaded; /* A denied pattern that matches one of `groups`, but none of the login's. */
+};
+
+static void match_denied_group(void *arg, struct slice pattern)
+{
+    struct deny_search *search = arg;
+    const struct principal stored = {.groups = login_groups(search->login)};
+    if (principal_is_in(pattern, &stored))
+        return;
+    for (struct slice rest = search->groups, group; search->evaded.len == 0 && scope_next(&rest, &group);)
+        if (principal_matches(pattern, group))
+            search->evaded = pattern;
+}
+
+/* Rejects a login that would evade a deny rule because it omits one of `groups`. */
+static lapse_result check_deny_rules(struct core_call *call, const struct login *login, struct slice groups,
+                                     const char *explanation)
+{
+    struct deny_search search = {.login = login, .groups = groups};
+    if (groups.len > 0)
+        store_each_denied_group(core_call_store(call), match_denied_group, &search);
+    if (search.evaded.len == 0)
+        return lapse_ok();
+    return lapse_fail(
+        &call->error, LAPSE_PERMISSION_DENIED,
+        "login refused: a deny rule matches one of your groups, which a login cannot store because %s (%.*s)",
+        explanation, (int)search.evaded.len, (const char *)search.evaded.data);
+}
+
+static lapse_result finalize_groups(struct core_call *call, struct command *command, struct login *login)
+{
+    struct core_login_facts *facts = &call->state.login_facts;
+    lapse_result result = facts->groups.len > 0 ? replace_groups(call, command, login) : lapse_ok();
+    if (lapse_is_ok(result))
+        result = check_deny_rules(call, login, facts->groups,
+                                  "you have too many groups. An operator can restrict them with only_groups");
+    if (lapse_is_ok(result))
+        result =
+            check_deny_rules(call, login, facts->invalid_groups,
+                             "its name is too long or invalid. The provider's administrator must rename the group");
+    facts->has_final_groups = lapse_is_ok(result);
+    return result;
+}
+
 void core_login_begin(struct core_call *call)
 {
     struct command command;
@@ -179,19 +226,15 @@ void core_login_begin(struct core_call *call)
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     if (command.type != COMMAND_LOG_OUT)
         CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
-    if (command.type != COMMAND_LOG_OUT && call->state.login_facts.groups.len > 0 &&
-        !lapse_is_ok(replace_groups(call, &command, &login))) {
-        core_call_respond(call);
-        return;
-    }
-    call->state.login_facts.has_final_groups = true;
-    if (command.type == COMMAND_LOG_IN)
+    if (command.type != COMMAND_LOG_OUT && !lapse_is_ok(finalize_groups(call, &command, &login)))
+        core_login_refused(call);
+    else if (command.type == COMMAND_LOG_IN)
         begin_login(call, &login);
     else
         core_call_write_as(call, (struct slice){0});
 }
 
-/* Handles a login that the store has refused. `lapse why` finds the refusal by the claimed name, and the log shows the
+/* Handles a login that was refused. `lapse why` finds the refusal by the claimed name, and the log shows the
  * account. */
 void core_login_refused(struct core_call *call)
 {

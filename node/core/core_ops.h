@@ -253,8 +253,9 @@ union core_op_state {
     struct core_login_facts {
         uint32_t
             given; /* Length of the subject's prefix that does not come from a claim (see struct issuer_identity). */
-        struct slice groups;   /* The space-separated groups if they exceed the limit of a login, otherwise empty. */
-        bool has_final_groups; /* Set by the core once it has selected and checked the command's groups. */
+        struct slice groups; /* The space-separated groups if they exceed the limit of a login, otherwise empty. */
+        struct slice invalid_groups; /* The space-separated groups that the login omits because of their names. */
+        bool has_final_groups;       /* Set by the core once it has selected and checked the command's groups. */
     } login_facts;
     struct slice issuer; /* The encoded issuer. */
 };

@@ -140,5 +140,9 @@ lapse_result issuer_identify(const struct issuer *issuer, struct slice trust_dom
 /* Appends all of the token's groups that have a valid name, separated by spaces. The function is used for people with
  * more groups than a login can hold. Returns RESOURCE_EXHAUSTED if the buffer is full. */
 lapse_result issuer_groups(const struct issuer *issuer, const struct claims *claims, struct buf *joined) LAPSE_MUST_USE;
+/* Appends the groups that logins omit because of their names, separated by spaces. The results are not valid names, and
+ * serve only to be matched with patterns. Returns RESOURCE_EXHAUSTED if the buffer is full. */
+lapse_result issuer_invalid_groups(const struct issuer *issuer, const struct claims *claims,
+                                   struct buf *joined) LAPSE_MUST_USE;
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/principal.h"
 #include "proto/policy/identity_template.h"
@@ -148,6 +149,32 @@ lapse_result issuer_groups(const struct issuer *issuer, const struct claims *cla
     for (uint32_t i = 0; claims->value(claims->source, person->groups, i, &claim) && lapse_is_ok(result); i++)
         if (is_selected_group(person, &claim) && name_group(&claim, group))
             result = buf_printf(joined, "%s%s", joined->len > 0 ? " " : "", group);
+    return result;
+}
+
+/* Appends a group with all spaces encoded. It is truncated to a length that still exceeds that of every pattern. */
+static lapse_result append_invalid_group(struct slice name, struct buf *joined)
+{
+    char group[sizeof GROUP_PREFIX + 3 * LIMIT_PRINCIPAL];
+    size_t len = 0;
+    name.len = min_u64(name.len, LIMIT_PRINCIPAL);
+    const bool fits = group_spell(name, false, group, sizeof group, &len);
+    CHECK(fits);
+    lapse_result result = joined->len > 0 ? buf_append(joined, " ", 1) : lapse_ok();
+    for (size_t i = 0; i < len && lapse_is_ok(result); i++)
+        result = group[i] == ' ' ? buf_append(joined, "%20", 3) : buf_append(joined, &group[i], 1);
+    return result;
+}
+
+lapse_result issuer_invalid_groups(const struct issuer *issuer, const struct claims *claims, struct buf *joined)
+{
+    const struct person_rule *person = &issuer->person;
+    char group[LIMIT_GROUP + 1];
+    struct claim claim;
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; claims->value(claims->source, person->groups, i, &claim) && lapse_is_ok(result); i++)
+        if (claim.type != CLAIM_NESTED && is_selected_group(person, &claim) && !name_group(&claim, group))
+            result = append_invalid_group(claim.text, joined);
     return result;
 }
 

@@ -37,6 +37,21 @@ bool policy_principal_in(const struct policy_patterns *patterns, const struct pr
     return false;
 }
 
+bool denied_group_next(struct denied_group *at)
+{
+    for (; at->policy != NULL && at->rule_index < at->policy->n_rules; at->rule_index++, at->next_item = 0) {
+        at->rule = &at->policy->rules[at->rule_index];
+        const struct policy_patterns *requesters = &at->rule->requesters, *subjects = &at->rule->subjects;
+        while (at->rule->deny && at->next_item < requesters->n + subjects->n) {
+            const uint32_t i = at->next_item++;
+            at->pattern = i < requesters->n ? requesters->items[i] : subjects->items[i - requesters->n];
+            if (principal_is_group(at->pattern))
+                return true;
+        }
+    }
+    return false;
+}
+
 bool principal_matches_any(struct slice patterns, struct slice principal)
 {
     struct slice pattern;

@@ -115,6 +115,16 @@ bool principal_is_in_any(struct slice patterns, const struct principal *principa
 bool text_matches(struct slice pattern, struct slice text);
 lapse_result text_pattern_validate(struct slice pattern, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* An iterator over the group patterns in a policy's deny rules. Initialize only `policy`, which may be NULL. */
+struct denied_group {
+    const struct policy *policy;
+    const struct policy_rule *rule;
+    struct slice pattern;
+    uint32_t rule_index, next_item; /* Private. */
+};
+/* Sets `rule` and `pattern` to the next pattern. Returns false at the end. */
+bool denied_group_next(struct denied_group *at);
+
 /* A request to evaluate. `terms` has the subject, resource, actions, justification, ticket, duration or deadline,
  * binding, max_uses, break_glass, parent, policy and claims. It also has the proposed responsible person, which the
  * rule may override. For an extension, it has the start of the access and the deadline. */

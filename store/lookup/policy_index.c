@@ -121,6 +121,14 @@ void policies_each_person(const struct store *store, store_name_cb visit, void *
         }
 }
 
+void store_each_denied_group(const struct store *store, store_name_cb visit, void *arg)
+{
+    const struct policy_index *index = store->policies;
+    for (uint32_t p = 0; index != NULL && p < index->n; p++)
+        for (struct denied_group denied = {index->policies[p]}; denied_group_next(&denied);)
+            visit(arg, denied.pattern);
+}
+
 void policies_free(struct store *store)
 {
     struct policy_index *index = store->policies;

@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "client/cli/changes.h"
 #include "client/cli/command.h"
+#include "client/cli/deny_review.h"
 #include "client/cli/issuers.h"
 #include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
@@ -483,6 +484,28 @@ static int send_changes(struct cli *cli, const struct cli_changes *changes, uint
 
 /* --- Shared by diff and apply ------------------------------------------------------------------------------------- */
 
+/* Sends the changes or their dry run, unless an issuer would disable a deny rule. Returns an exit code. */
+static int review_and_send(struct cli *cli, const struct cli_changes *changes, uint64_t *revision)
+{
+    const bool applies = cli->command == &command_apply;
+    struct deny_review review = {0};
+    struct lapse_error error;
+    for (uint32_t i = 0; i < changes->n_sent; i++) {
+        const struct change_item *item = &changes->all[i].item;
+        deny_review_add(&review, item->kind, item->name, item->kind == ITEM_POLICY ? item->policy : item->issuer);
+    }
+    lapse_result result = deny_review_is_needed(&review) ? deny_review_load(cli, &review, &error) : lapse_ok();
+    if (lapse_is_ok(result))
+        result = deny_review_check_issuers(&review, &error);
+    int code = !lapse_is_ok(result) ? cli_fail(&error)
+               : applies            ? send_changes(cli, changes, revision)
+                                    : try_changes(cli, changes);
+    if (lapse_is_ok(result) && deny_review_report(&review) != CLI_OK && applies)
+        code = outcome_worst(code, CLI_INCOMPLETE);
+    deny_review_free(&review);
+    return code;
+}
+
 static int check_and_send(struct cli *cli, const struct cli_changes *changes, uint64_t *revision)
 {
     struct lapse_error error;
@@ -503,9 +526,7 @@ static int check_and_send(struct cli *cli, const struct cli_changes *changes, ui
     }
     for (uint32_t i = 0; i < changes->n_sent && code == CLI_OK; i++)
         code = check_change(cli, changes, &changes->all[i]);
-    if (code != CLI_OK)
-        return code;
-    return cli->command == &command_apply ? send_changes(cli, changes, revision) : try_changes(cli, changes);
+    return code == CLI_OK ? review_and_send(cli, changes, revision) : code;
 }
 
 /* Reports the entries whose access the files specify but `lapse apply` has not granted. Returns an exit code. */

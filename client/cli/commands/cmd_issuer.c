@@ -7,6 +7,7 @@
 #include "base/bom.h"
 #include "base/check.h"
 #include "client/cli/command.h"
+#include "client/cli/deny_review.h"
 #include "client/cli/issuers.h"
 #include "client/cli/lists.h"
 #include "client/cli/policy/issuer_yaml.h"
@@ -32,6 +33,21 @@ static lapse_result to_message(const struct issuer *issuer, struct lapse_issuer 
     return result;
 }
 
+static lapse_result check_deny_rules(struct cli *cli, const struct lapse_issuer *issuer, struct lapse_error *error)
+{
+    struct deny_review review = {0};
+    struct buf bytes;
+    buf_init(&bytes, SIZE_MAX);
+    CHECK(lapse_is_ok(codec_encode(&schema_issuer, issuer, &bytes)));
+    deny_review_add(&review, ITEM_ISSUER, slice_str(issuer->name), buf_slice(&bytes));
+    lapse_result result = deny_review_load(cli, &review, error);
+    if (lapse_is_ok(result))
+        result = deny_review_check_issuers(&review, error);
+    deny_review_free(&review);
+    buf_free(&bytes);
+    return result;
+}
+
 static int cmd_issuer_apply(struct cli *cli)
 {
     struct issuer_file file = {0};
@@ -48,7 +64,8 @@ static int cmd_issuer_apply(struct cli *cli)
     issuer_file_free(&file);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    if (!cli_given(cli, "yes"))
+    result = check_deny_rules(cli, &args.issuer, &error);
+    if (lapse_is_ok(result) && !cli_given(cli, "yes"))
         result = issuer_try_everywhere(cli, &args.issuer, &error);
     if (lapse_is_ok(result))
         result = lapse_put_issuer(cli->client, &args, cli->timeout_ms, &done, &error);
@@ -204,7 +221,7 @@ const struct cli_command command_issuer_apply = {
     .summary = "add or replace an issuer: an OpenID provider through which users or workloads log in",
     .details = "FILE contains the provider's address and specifies which of its tokens to accept; see "
                "docs/guides/single-sign-on.md. The command replaces an issuer with the same name, and existing logins "
-               "remain valid.\n\n"
+               "remain valid. It refuses a change of groups or only_groups that would disable a deny rule.\n\n"
                "First, each node of --endpoints that has a login port tests the provider. It fetches the metadata and "
                "the keys, and checks that the cluster is registered as a client. Requires the operator role.",
     .flags = issuer_apply_flags,

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/cli/deny_review.h"
 #include "client/cli/lists.h"
 #include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
@@ -107,6 +108,21 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     return result;
 }
 
+static lapse_result review_deny_rules(struct cli *cli, const struct policy_files *files, struct deny_review *review,
+                                      struct lapse_error *error)
+{
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    for (uint32_t i = 0; i < files->n; i++) {
+        buf_clear(&bytes);
+        /* A policy that is too long is rejected when it is sent. */
+        if (lapse_is_ok(policy_encode(&files->files[i].policy, &bytes)))
+            deny_review_add(review, ITEM_POLICY, files->files[i].policy.name, buf_slice(&bytes));
+    }
+    buf_free(&bytes);
+    return deny_review_is_needed(review) ? deny_review_load(cli, review, error) : lapse_ok();
+}
+
 static int cmd_policy_apply(struct cli *cli)
 {
     struct policy_files files;
@@ -118,7 +134,10 @@ static int cmd_policy_apply(struct cli *cli)
         return cli_fail(&error);
     int code = CLI_OK;
     json_t *losses = NULL;
+    struct deny_review review = {0};
     lapse_result result = policy_files_canonicalize(cli, &files, &error);
+    if (lapse_is_ok(result))
+        result = review_deny_rules(cli, &files, &review, &error);
     if (lapse_is_ok(result))
         result = policy_files_find_losses(cli, &files, &losses, &error);
     for (uint32_t i = 0; i < files.n && lapse_is_ok(result); i++) {
@@ -128,6 +147,9 @@ static int cmd_policy_apply(struct cli *cli)
     }
     if (lapse_is_ok(result))
         policy_change_print_losses(cli, stderr, losses);
+    if (lapse_is_ok(result) && deny_review_report(&review) != CLI_OK && !cli_given(cli, "dry-run"))
+        code = outcome_worst(code, CLI_INCOMPLETE);
+    deny_review_free(&review);
     json_decref(losses);
     policy_files_free(&files);
     return lapse_is_ok(result) ? code : outcome_worst(code, cli_fail(&error));
@@ -386,7 +408,8 @@ const struct cli_command command_policy_apply = {
     .details = "Each policy replaces the policy with the same name, as its next version. All files are validated "
                "before the first is applied. A policy that differs from the current version only in its source is "
                "skipped. If a policy revokes grants, the command waits for the revocation and has the exit codes of "
-               "`lapse revoke`. Requires the operator role. lapse-policy(5) describes the file format.",
+               "`lapse revoke`. If an issuer omits the group of a new deny rule, the policy is applied, and the exit "
+               "code is 9. Requires the operator role. lapse-policy(5) describes the file format.",
     .flags = policy_apply_flags,
     .examples = policy_apply_examples,
     .run = cmd_policy_apply,

@@ -212,8 +212,8 @@ void issuer_file_free(struct issuer_file *file)
 
 /* --- Writing ------------------------------------------------------------------------------------------------------ */
 
-/* Reverses convert_pattern(). Returns the plain form of a regular expression if it has one, or else the expression. */
-static struct slice pattern_in_file(struct slice pattern, struct arena *arena)
+/* Reverses convert_pattern(). */
+struct slice issuer_yaml_pattern(struct slice pattern, struct arena *arena)
 {
     uint8_t *plain = arena_alloc(arena, pattern.len + 1);
     size_t n = 0;
@@ -232,7 +232,7 @@ static bool tests_in_file(const struct claim_test *when, uint32_t n, struct test
 {
     for (; tests->n < n && tests->n < TESTS_MAX; tests->n++)
         tests->items[tests->n] =
-            (struct claim_test){when[tests->n].claim, pattern_in_file(when[tests->n].pattern, arena)};
+            (struct claim_test){when[tests->n].claim, issuer_yaml_pattern(when[tests->n].pattern, arena)};
     return n <= TESTS_MAX;
 }
 
@@ -244,7 +244,7 @@ lapse_result issuer_yaml_put(const struct issuer *issuer, struct buf *out)
     form->issuer = *issuer;
     form->issuer.person.only_groups.items = arena_alloc(&arena, (groups->n + 1) * sizeof groups->items[0]);
     for (uint32_t i = 0; i < groups->n; i++)
-        form->issuer.person.only_groups.items[i] = pattern_in_file(groups->items[i], &arena);
+        form->issuer.person.only_groups.items[i] = issuer_yaml_pattern(groups->items[i], &arena);
     bool fits = tests_in_file(issuer->person.when, issuer->person.n_when, &form->when, &arena) &&
                 issuer->n_workloads <= ARRAY_LEN(form->workloads);
     for (; fits && form->n_workloads < issuer->n_workloads; form->n_workloads++) {

@@ -12,6 +12,7 @@
 #ifndef LAPSE_CLIENT_CLI_POLICY_ISSUER_YAML_H
 #define LAPSE_CLIENT_CLI_POLICY_ISSUER_YAML_H
 
+#include "base/arena.h"
 #include "client/cli/policy/yaml_keys.h"
 #include "proto/policy/issuer.h"
 
@@ -26,6 +27,8 @@ struct issuer_file {
 lapse_result issuer_yaml_read(const char *path, struct issuer_file *file, struct lapse_error *error) LAPSE_MUST_USE;
 void issuer_file_free(struct issuer_file *file); /* Accepts a zeroed struct. */
 
+/* Returns a stored pattern as a file has it, allocated in `arena`, or `pattern` itself if it has no such form. */
+struct slice issuer_yaml_pattern(struct slice pattern, struct arena *arena);
 /* Appends the issuer as a file. Returns RESOURCE_EXHAUSTED if the buffer is full, or if the issuer has more rules than
  * a file allows. */
 lapse_result issuer_yaml_put(const struct issuer *issuer, struct buf *out) LAPSE_MUST_USE;

@@ -78,8 +78,9 @@ struct oidc_request {
     struct lapse_error error;
     enum oidc_fault fault;
     struct issuer_identity identity;
-    struct slice groups;    /* All groups, separated by spaces, if `identity` cannot hold them. Otherwise empty. */
-    int64_t token_until_ms; /* Expiry of the identity token. */
+    struct slice groups;         /* All groups, separated by spaces, if `identity` cannot hold them. Otherwise empty. */
+    struct slice invalid_groups; /* The result of issuer_invalid_groups(). */
+    int64_t token_until_ms;      /* Expiry of the identity token. */
     uint8_t token_fingerprint[SHA256_BYTES]; /* TOKEN: the hash that identifies the token. */
     struct slice
         /* The new refresh token, or empty if the provider returned none. After REFRESH the old token may be invalid,

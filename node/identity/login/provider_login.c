@@ -195,17 +195,20 @@ static lapse_result add_userinfo(struct provider_call *call, const char *access_
     return result;
 }
 
-/* Passes all groups on if they may exceed a login's limit, so that the core can select the relevant ones. */
+/* Passes the omitted groups on, so that the core can select the relevant ones and check the deny rules. */
 static void take_all_groups(struct oidc_request *request, const struct claims *claims)
 {
     struct buf joined;
-    if (request->identity.n_groups < LIMIT_LOGIN_GROUPS)
+    if (request->identity.groups_omitted == 0)
         return;
-    /* Allows for escaping, which triples a byte, and for the prefix "group:". */
-    buf_init(&joined, 4 * LIMIT_OIDC_RESPONSE);
-    lapse_result result = issuer_groups(request->issuer, claims, &joined);
-    (void)lapse_is_ok(result); /* Use the groups that fit. */
-    request->groups = arena_copy(&request->arena, buf_slice(&joined));
+    buf_init(&joined, SIZE_MAX); /* LIMIT_OIDC_RESPONSE bounds the claims. */
+    CHECK(lapse_is_ok(issuer_invalid_groups(request->issuer, claims, &joined)));
+    request->invalid_groups = arena_copy(&request->arena, buf_slice(&joined));
+    if (request->identity.n_groups == LIMIT_LOGIN_GROUPS) {
+        buf_clear(&joined);
+        CHECK(lapse_is_ok(issuer_groups(request->issuer, claims, &joined)));
+        request->groups = arena_copy(&request->arena, buf_slice(&joined));
+    }
     buf_free(&joined);
 }
 

@@ -197,6 +197,7 @@ static lapse_result commit_command(struct login_exchange *exchange, struct comma
     call->write.http_connection = http1_limited_connection(exchange->connection);
     call->state.login_facts.given = exchange->oidc_request.identity.given;
     call->state.login_facts.groups = core_call_keep(call, exchange->oidc_request.groups);
+    call->state.login_facts.invalid_groups = core_call_keep(call, exchange->oidc_request.invalid_groups);
     random_bytes(command->key.bytes, sizeof command->key.bytes);
     lapse_result result = command_accept(command, &call->write.command, &exchange->error);
     if (lapse_is_ok(result))

@@ -441,6 +441,7 @@ static void query_principals(struct run *run)
     QUERY(store_visit_role_problems(store, now_ms, DAY_MS, visit_role_problem, NULL));
     QUERY(store_admin_counts(store, now_ms, &(struct store_admin_counts){0}));
     QUERY(store_groups_named(store, (struct slice[]){S("group:dba")}, 1, &(bool){false}));
+    QUERY(store_each_denied_group(store, visit_name, NULL));
     QUERY(store_is_enabled(store, user, &error).code);
     QUERY(store_leaver_state(store, user, now_ms));
     QUERY(store_operators_spared(store));
