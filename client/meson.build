@@ -79,6 +79,7 @@ install_data('../dist/policies/production.yaml', '../dist/policies/production-te
   '../dist/policies/agents-tests.yaml', install_dir: get_option('datadir') / 'doc/lapse/examples/policies')
 install_data('../dist/issuers/corp.yaml', '../dist/issuers/google.yaml', '../dist/issuers/ci.yaml', '../dist/issuers/claims.json',
   install_dir: get_option('datadir') / 'doc/lapse/examples/issuers')
+install_subdir('../dist/keycloak', install_dir: get_option('datadir') / 'doc/lapse/examples')
 install_data('../dist/kubernetes/web.yaml', install_dir: get_option('datadir') / 'doc/lapse/examples/kubernetes')
 install_data('../dist/monitoring/prometheus.yml', '../dist/monitoring/lapse-alerts.yml', '../dist/monitoring/lapse-alerts.test.yml',
   '../dist/monitoring/lapse-dashboard.json', install_dir: get_option('datadir') / 'doc/lapse/examples/monitoring')

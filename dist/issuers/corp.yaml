@@ -7,5 +7,4 @@ client_id: lapse
 person:
   name: preferred_username
   groups: groups
-  only_groups: [dba, oncall, platform]
 login: 12h

@@ -58,7 +58,7 @@ class Tutorial(unittest.TestCase):
 
     def configure_provider(self):
         reader = self.reader
-        document = documents.block(PAGE, "only_groups")
+        document = documents.block(PAGE, "issuer: corp")
         self.assertIn("https://login.corp.example", document)
         (reader.work / "corp.yaml").write_text(document.replace("https://login.corp.example", self.issuer.url))
         (reader.work / "claims.json").write_text((ROOT / "dist/issuers/claims.json").read_text())
