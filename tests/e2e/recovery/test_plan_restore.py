@@ -99,3 +99,18 @@ class Restore(PlannedCase):
         self.lock("dev1")
         self.stop(HOSTS[0])
         self.assertIn("subject:user:dev1", self.run_sh("restore", "survivor").stdout)
+
+    def test_the_backup_of_a_cluster_that_was_never_opened_keeps_the_lock(self):
+        self.install(HOSTS[:1], "--backup", HOSTS[1])
+        self.lock("dev1")
+        self.systemctl(HOSTS[1], "restart", "lapse-audit-backup")
+        self.stop(HOSTS[0])
+        self.assertIn("locked: subject:user:dev1", self.run_sh("restore", "backup").stdout)
+
+        backup = self.work / "closed.backup"
+        self.lapse("cluster", "backup", backup)
+        self.systemctl(HOSTS[1], "restart", "lapse-audit-backup")
+        self.assertIn("locked: subject:user:dev1", self.run_sh("restore", backup).stdout)
+        self.assertNotIn("subject:user:dev1", self.lapse("locks"))
+        self.run_until_check("open", "--accept-missing-changes")  # The role of dev1 is not assigned again.
+        self.assertIn("subject:user:dev1", self.lapse("locks"))

@@ -10,7 +10,7 @@
 #   install.sh stop      stops the timers until the next `start`
 #   install.sh remove    stops the timers, and deletes the key. The backups remain
 #   install.sh latest    prints the latest backup
-#   install.sh audit N   prints a tar file with the backed-up audit records from revision N on, and the nodes' keys
+#   install.sh audit N   prints a tar file with the part of the audit backup that a restore of revision N may need
 #
 # If this directory has a program named copy-backups, it runs after each audit backup to copy them to another site.
 #
@@ -90,15 +90,18 @@ step_latest() {
   as_owner cat "${files[-1]}"
 }
 
+# Older files are omitted only if the cluster was never restored before. The revisions of different histories are not
+# comparable, and an earlier restore may have lost changes before this revision.
 step_audit() {
-  local file last files=(keys) archive
-  archive=$(printf '%s\n' "$backups"/audit/epoch-* | sort -V | tail -n 1)
-  cd "$archive" 2>/dev/null || die "$backups contains no backup of the audit log"
-  for file in *.jsonl.gz; do
-    last=${file#*-} last=${last%%.*}
-    [[ $last != latest ]] && ((10#$last < $1)) || files+=("$file")
-  done
-  as_owner tar -c "${files[@]}"
+  local epochs file files last
+  shopt -s nullglob
+  cd "$backups/audit" 2>/dev/null || die "$backups contains no backup of the audit log"
+  epochs=$(echo epoch-*) files=(epoch-*/*.jsonl.gz)
+  [ ${#files[@]} != 0 ] || die "$backups contains no backup of the audit log"
+  for file in "${files[@]}"; do
+    last=${file##*-} last=${last%%.*}
+    [[ $epochs = epoch-1 && $file != "${files[-1]}" ]] && ((10#$last < $1)) || printf '%s\n' "$file" "${file%/*}/keys"
+  done | sort -u | as_owner tar -c -T -
 }
 
 run_step "$@"

@@ -9,7 +9,7 @@
 #   seed, id       the node that is restored, and the value that identifies this restore in each node's restore-id
 #   nodeN          the node has been stopped; the file has the output of its step `stop`
 #   lapse.backup   the backup, unless a surviving node is the source
-#   audit/         the audit records since the restored revision, if the backup machine has any
+#   audit/         the audit backup, if the backup machine has one
 #   ready          the cluster awaits the review
 # shellcheck shell=bash disable=SC2034,SC2154 # run.sh defines and reads the global variables.
 
@@ -99,29 +99,27 @@ prepare_nodes() {
 
 # Directs all calls to the seed, because an old node that could not be stopped may still respond.
 use_seed() {
-  local endpoint
+  local endpoint keys
   for endpoint in ${LAPSE_ENDPOINTS//,/ }; do
     [ "${endpoint%:*}" != "${peer[$seed]%:*}" ] || at_seed=(--endpoints "$endpoint")
   done
   exports=()
-  [ ! -d restore/audit ] || exports=(--export restore/audit --keys restore/audit/keys)
+  [ -d restore/audit ] || return 0
+  exports=(--export restore/audit)
+  for keys in restore/audit/epoch-*/keys; do exports+=(--keys "$keys"); done
 }
 
-# fetch_audit REVISION: keeps the backed-up audit records only if they extend beyond the restored revision.
+# fetch_audit REVISION: copies the audit backup. `lapse cluster open` selects and verifies its records.
 fetch_audit() {
-  local verdict
   [ ! -d restore/audit ] || return 0
   rm -rf restore/fetched
   mkdir restore/fetched
-  if [ -z "$backup" ] || ! filter="cat" on backup "audit $1" >restore/output ||
-    ! tar -xf restore/output --no-same-owner -C restore/fetched ||
-    ! verdict=$(lapse audit verify restore/fetched --keys restore/fetched/keys --output json); then
-    warnings+=("No valid backup of the audit log was found, so revocations and locks after revision $1 are LOST."
-      "If you have a copy, open the cluster with: --export DIR/audit/epoch-N --keys DIR/audit/epoch-N/keys")
-  elif [ "$(grep -oP '"last_revision": ?"?\K[0-9]+' <<<"$verdict")" -gt "$1" ]; then
+  if [ -n "$backup" ] && filter="cat" on backup "audit $1" >restore/output &&
+    tar -xf restore/output --no-same-owner -C restore/fetched; then
     mv restore/fetched restore/audit
   else
-    warnings+=("The backup of the audit log has no record after revision $1, so any later change is LOST.")
+    warnings+=("No backup of the audit log was found, so revocations and locks after revision $1 are LOST."
+      "If you have a copy, open the cluster with: --export DIR/audit")
   fi
 }
 
@@ -147,7 +145,7 @@ print_review() {
   preview=$(lapse cluster open --unsigned "${exports[@]}" "${at_seed[@]}" 2>&1) || true
   grep -v 'nothing was changed' <<<"$preview"
   grep -q 'nothing was changed' <<<"$preview" ||
-    warnings+=("The cluster cannot be opened with the records in restore/audit. To do without them, delete them.")
+    warnings+=("The cluster cannot be opened with the records in restore/audit. To do without them, delete that directory.")
   unstopped=$(unstopped_hosts | xargs)
   [ -z "$unstopped" ] || warnings+=("No node was stopped on $unstopped. Power off those machines.")
   [ ${#warnings[@]} = 0 ] || printf 'WARNING: %s\n' "${warnings[@]}"
