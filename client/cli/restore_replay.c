@@ -827,7 +827,8 @@ static void warn_of_lost_changes(const struct replay *replay)
         fprintf(stderr,
                 "lapse: warning: any locks, offboardings, logouts, revocations and changes of roles or policies after "
                 "revision %" PRIu64 " are lost, so the affected users can obtain access again. Repeat those changes, "
-                "%s\n",
+                "%s. If that revision belongs to a restored cluster that was never opened, the changes since the "
+                "earlier backup are lost too\n",
                 replay->lineage.states[i].revision,
                 cli_given(replay->cli, "export") ? "because the export lacks the original records after that revision"
                                                  : "or specify an audit backup that contains them with --export DIR");

@@ -328,6 +328,15 @@ class AuditBackup(unittest.TestCase):
         self.open("--export", self.audit, *self.signed)
         self.assert_locked_users("dev2")
 
+    def test_loss_before_the_restored_revision_is_reported_if_a_closed_cluster_has_no_archive(self):
+        self.restore()
+        for i in range(4):  # The archive of the first epoch now looks like an outdated part of this history.
+            self.lock_resource(i)
+        self.back_up_state()
+        self.restore()
+        for flags in (), ("--export", self.audit):
+            self.assertIn("since the earlier backup", self.lapse("cluster", "open", *flags, code=10))
+
     def test_directory_with_a_longer_former_epoch_and_nothing_to_reapply_is_accepted(self):
         self.add_records(30)
         self.back_up_audit_log()
