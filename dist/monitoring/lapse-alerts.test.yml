@@ -403,6 +403,16 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'lapse_ca_certificate_remaining_seconds{instance="node1"}', values: 2592000x9 2591999x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseCACertificateExpiring",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count(ALERTS{alertname="LapseCACertificateExpiring",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'lapse_guard_certificate_remaining_seconds{instance="web1"}', values: 2592000x9 2591999x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapsePointCertificateExpiring",alertstate="firing"})'

@@ -93,9 +93,10 @@ groups:
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsenodedegraded'
 
       # The next two alerts cover the findings of `lapse cluster status` that have no alert of their own. A node that is
-      # rebooting is unreachable, so that finding is left to the warning LapseNodeDown.
+      # rebooting is unreachable, so that finding is left to the warning LapseNodeDown. A failed probe is included,
+      # because its own alerts fire only if Prometheus scrapes the prober.
       - alert: LapseCriticalFinding
-        expr: max by (cluster, kind) (lapse_findings{severity="critical",kind!~"no_quorum|node_unreachable|node_lease_lost|disk_low|audit_disputed|history_lost|point_cannot_serve|exposure_open|revocation_pending|probe_failed"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
+        expr: max by (cluster, kind) (lapse_findings{severity="critical",kind!~"no_quorum|node_unreachable|node_lease_lost|disk_low|audit_disputed|history_lost|point_cannot_serve|exposure_open|revocation_pending"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -370,6 +371,15 @@ groups:
   # Certificates, backups and pending operator actions
   - name: lapse-upkeep
     rules:
+      # A site with short-lived certificates silences the finding certificate_expiring, which also covers the CA.
+      - alert: LapseCACertificateExpiring
+        expr: min by (cluster) (lapse_ca_certificate_remaining_seconds) < 2592000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A CA certificate expires in less than 30 days. All certificates that it signed then become invalid.
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecacertificateexpiring'
+
       - alert: LapsePointCertificateExpiring
         expr: lapse_guard_certificate_remaining_seconds < 2592000
         for: 5m

@@ -80,7 +80,6 @@ OWN_ALERTS = {
         "node_lease_lost": "LapseNodeLeaseLost",
         "node_unreachable": "LapseNodeDown",
         "point_cannot_serve": "LapsePointCannotServe",
-        "probe_failed": "LapseAccessAfterRevocation",
         "revocation_pending": "LapseRevocationOpen",
     },
     "warning": {
