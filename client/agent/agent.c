@@ -255,6 +255,7 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
         .accept_new_history = accept_new_history,
         .is_confined = true,
         .starts_sessions = config->local[0] != '\0',
+        .adopts_sessions = config->local[0] != '\0',
         .supervised_unit = find_supervised_unit(agent),
         .guard =
             {

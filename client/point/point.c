@@ -269,6 +269,7 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
                                         .supervised_units = options->supervised_unit,
                                         .lists_each_session = options->lists_each_session,
                                         .starts_sessions = options->starts_sessions,
+                                        .never_adopts = !options->adopts_sessions,
                                         .defers_registration = true};
     *point = (struct enforcement_point){.config = config,
                                         .callbacks = options->callbacks,

@@ -55,6 +55,7 @@ struct point_options {
     bool is_confined; /* The point's work cannot outlive its container (lapse.v1.Registration.confined). */
     enum lapse_supervised_unit supervised_unit; /* What the point terminates; 0 if it only checks access. */
     bool lists_each_session, starts_sessions;   /* As in struct guard_traits. */
+    bool adopts_sessions; /* The point's scan lets the valid sessions of an earlier process continue. */
     /* The guard's scope, address, locations and session options. Its `max_work_ms` applies if the configuration does
      * not set point.max-work-ms. The other options come from `config`. */
     struct lapse_guard_options guard;

@@ -47,11 +47,12 @@ lapse_result local_record_write(const char *directory, const struct local_record
     path_of(directory, record->id, path);
     char boot[CLOCK_BOOT_ID_SIZE];
     clock_boot_id(boot);
-    json_t *object = json_pack("{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", boot, "question",
+    json_t *object = json_pack("{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b,s:I,s:I}", "boot", boot, "question",
                                pack_check(&record->check), "grant", record->grant, "description", record->description,
                                "end_processes", record->end_processes, "pid", (int)record->client.pid, "start",
                                (json_int_t)record->client.start, "cgroup", record->cgroup.path, "cgroup_before",
-                               record->cgroup.before, "left", record->left, "expected", record->expected);
+                               record->cgroup.before, "left", record->left, "expected", record->expected, "epoch",
+                               (json_int_t)record->admitted.epoch, "revision", (json_int_t)record->admitted.revision);
     char *text = json_dumps(object, JSON_COMPACT);
     lapse_result result =
         text == NULL ? lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: the session is not valid JSON", path)
@@ -77,14 +78,15 @@ static bool unpack_record(const json_t *object, struct local_record *record)
     json_t *check;
     const char *there, *grant, *description, *cgroup, *before;
     int end, pid, left, expected;
-    json_int_t start;
+    json_int_t start, epoch = 0, revision = 0;
     clock_boot_id(boot);
-    if (json_unpack((json_t *)(uintptr_t)object, "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", &there,
-                    "question", &check, "grant", &grant, "description", &description, "end_processes", &end, "pid",
-                    &pid, "start", &start, "cgroup", &cgroup, "cgroup_before", &before, "left", &left, "expected",
-                    &expected) != 0)
+    if (json_unpack((json_t *)(uintptr_t)object, "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b,s?I,s?I}", "boot",
+                    &there, "question", &check, "grant", &grant, "description", &description, "end_processes", &end,
+                    "pid", &pid, "start", &start, "cgroup", &cgroup, "cgroup_before", &before, "left", &left,
+                    "expected", &expected, "epoch", &epoch, "revision", &revision) != 0)
         return false;
     record->end_processes = end != 0;
+    record->admitted = (struct guard_position){(uint64_t)epoch, (uint64_t)revision};
     record->left = left != 0;
     record->expected = expected != 0;
     record->client = (struct local_process){.pid = pid, .start = (uint64_t)start};

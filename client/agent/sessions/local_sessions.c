@@ -158,7 +158,8 @@ static lapse_result begin_guard_session(struct local_session *session, struct la
                                                         .data = session,
                                                         .unrecorded = session->record.expected,
                                                         .adopts = session->phase == LOCAL_ADOPTED};
-    return lapse_guard_session_begin(session->owner->guard, &options, decision, &session->guarded, error);
+    return guard_session_begin_since(session->owner->guard, &options, session->record.admitted, decision,
+                                     &session->guarded, error);
 }
 
 static lapse_result start_session(struct local_session *session, struct lapse_error *error)
@@ -190,6 +191,7 @@ static void copy_request(struct local_record *record, const struct local_request
     if (request->check.has_token)
         memcpy(record->check.subject, decision->subject, sizeof record->check.subject);
     record->check.has_token = false;
+    record->admitted = (struct guard_position){decision->epoch, decision->revision};
     memcpy(record->grant, decision->grant, sizeof record->grant);
 }
 

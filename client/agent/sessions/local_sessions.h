@@ -38,6 +38,7 @@
 #include "client/agent/sessions/local_message.h"
 #include "client/agent/sessions/local_processes.h"
 #include "client/agent/sessions/session_cgroup.h"
+#include "client/lib/guard/guard_thread.h"
 
 enum local_phase { LOCAL_OPEN, LOCAL_LEFT, LOCAL_ADOPTED, LOCAL_ENDING, LOCAL_STILL_RUNNING, LOCAL_FINISHED };
 
@@ -58,6 +59,7 @@ struct local_record {
     char id[LOCAL_SESSION_ID_SIZE];
     struct agent_check_request check; /* The request that admitted the session, without a token. */
     char grant[LOCAL_GRANT_SIZE];
+    struct guard_position admitted; /* Unknown in the records of 1.0.0-rc.1 and earlier releases. */
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     bool end_processes;
     struct local_process client; /* Only `pid` and `start` are stored. */

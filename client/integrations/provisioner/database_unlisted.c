@@ -7,6 +7,7 @@
  * changes nothing:
  *
  *   UNLISTED --an active grant has given the role again--> gone: that access covers the connections
+ *            --the same, but the earlier process has missed a lock--> ENDING, which keeps the role
  *            --the account may get the role--> ENDING
  *            --the account has neither the role nor a connection from the time when it had it--> gone
  *            --otherwise--> UNLISTED, with a guard session that is an exposure once its grant has ended */
@@ -15,6 +16,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/integrations/provisioner/database_internal.h"
+#include "client/lib/guard/guard_thread.h"
 
 struct use_search {
     const struct provisioned_access *access;
@@ -111,15 +113,24 @@ static void clear_history(const struct provisioned_access *unlisted)
             access->start = (struct server_history){0};
 }
 
-static void start_termination(struct provisioned_access *access)
+static void start_termination(struct provisioned_access *access, const char *reason)
 {
     if (access->session != NULL && access->reason == NULL) /* The access's grant is still active. */
         return;
     access->phase = ENDING;
     access->at.is_ours = true;
-    access->reason = "NO_GRANT";
+    access->reason = reason;
     access->ending_us = clock_boot_us();
     access->error.message[0] = '\0';
+}
+
+static bool has_missed_lock(const struct provisioned_access *access)
+{
+    const struct database *database = access->database;
+    const struct lapse_guard_query query = {.subject = access->at.subject, .resource = database->config->resource};
+    if (access->session != NULL) /* The guard applies all locks to an adopted access. */
+        return access->reason != NULL && strcmp(access->reason, "LOCKED") == 0;
+    return guard_has_missed_lock(database->options.guard, &query);
 }
 
 /* Advances the access by one step in the diagram at the top of this file, and may free it. Returns false if a server
@@ -130,13 +141,17 @@ static bool step_access(struct provisioned_access *access, int64_t since_us)
     char found[REMAINING_ACCESS_SIZE] = "";
     if (has_open_access(access, true)) {
         clear_history(access);
+        if (has_missed_lock(access)) {
+            start_termination(access, "LOCKED");
+            return true;
+        }
     } else {
         if (has_open_access(access, false)) /* A later round gives the role or refuses it. */
             return true;
         access->at.is_known = database_has_role(access->database, access->at.account, NULL);
         const lapse_result admitted = servers->kind->admit(servers_primary(servers), &access->at, &access->error);
         if (lapse_is_ok(admitted)) {
-            start_termination(access);
+            start_termination(access, "NO_GRANT");
             return true;
         }
         if (admitted.code != LAPSE_FAILED_PRECONDITION || !find_use(access, since_us, found)) {

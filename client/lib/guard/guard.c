@@ -449,6 +449,7 @@ static void confirm_sessions(struct lapse_guard *guard)
     guard_exposures_settle_scan(&sessions->exposures, oldest == NULL ? INT64_MAX : oldest->ending_us);
     const uint64_t enforced = min_u64(
         guard_exposures_confirmable(&sessions->exposures, guard_sessions_settled(sessions)), guard_uses_settled(guard));
+    guard_missed_locks_settle(guard, enforced);
     const bool starts_scan = guard->reported_state == LAPSE_GUARD_DECIDING && !guard->is_flushing &&
                              guard_exposures_start_scan(&sessions->exposures, guard->state.received);
     if (guard->is_flushing)
@@ -760,6 +761,7 @@ static void guard_free(struct lapse_guard *guard)
     buf_free(&guard->settings.locations);
     guard_locks_free(guard->staging_locks);
     guard_locks_free(guard->locks);
+    guard_locks_free(guard->missed.lifted);
     guard_refusals_free(guard->refusals);
     guard_lock_set_free(guard->lock_set);
     free(guard->domains);
@@ -807,7 +809,10 @@ static lapse_result open_guard(struct client_thread *thread, struct guard_traits
     guard->lease_ms = settings.lease_ms;
     guard->head = head;
     guard_init(guard, callbacks, arg);
+    guard->settings.adopts_sessions =
+        !traits.never_adopts && guard->callbacks.on_scan != NULL && settings.termination != LAPSE_TERMINATION_NONE;
     guard_history_begin(guard, options->history, &head);
+    guard_missed_locks_reset(guard);
     result = guard_reaper_new(&guard->reaper, error);
     struct lapse_client_options client = options->client;
     /* Make the keepalive interval longer than the interval of the guard's own pings, because the purpose of a long

@@ -99,10 +99,17 @@ static bool assign_use(struct guard_retainer *retainer, const struct lapse_guard
     return true;
 }
 
+/* The options of a new session that lapse_guard_session_options lacks. */
+struct session_traits {
+    uint32_t delay_ms;              /* See guard_session_begin_deferred. */
+    bool is_wide;                   /* See guard_session_begin_wide. */
+    struct guard_position admitted; /* See guard_session_begin_since. */
+};
+
 /* `retainer` is the retainer of the grant `named`, or NULL. */
 static lapse_result start_session(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
-                                  struct grant_id named, struct guard_retainer *retainer, uint32_t delay_ms,
-                                  bool is_wide, struct lapse_guard_decision *decision, struct lapse_guard_session **out,
+                                  struct grant_id named, struct guard_retainer *retainer, struct session_traits traits,
+                                  struct lapse_guard_decision *decision, struct lapse_guard_session **out,
                                   struct lapse_error *error)
 {
     struct guard_canonical_query normalized;
@@ -120,6 +127,12 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
         options->grant == NULL ? guard_decide(&view, &options->query, now_us, &normalized, &decided)
                                : guard_decide_under(&view, &options->query, named, now_us, &normalized, &decided);
     guard_read_end();
+    if (decided.permit && options->adopts &&
+        guard_missed_locks_deny(guard, &view, &normalized.query, traits.admitted)) {
+        decided.permit = false;
+        decided.verdict = grant_verdict_name(GRANT_LOCKED);
+        decided.valid_for_ms = 0;
+    }
     if (decided.permit && !assign_use(retainer, options)) {
         decided.permit = false;
         decided.verdict = grant_verdict_name(GRANT_USED_UP);
@@ -130,16 +143,16 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
                                strcmp(decided.verdict, "BAD_VALUE") != 0;
     if (decided.permit || adopts_denied) {
         const struct session_time now = guard_session_time(guard);
-        if (is_wide)
+        if (traits.is_wide)
             normalized.query.resource = slice_of(entry->text + entry->subject_len, entry->resource_len);
         struct session_terms terms = {.query = &normalized.query,
                                       .description = options->description == NULL ? "" : options->description,
                                       .data = options->data,
                                       .login_signer = options->query.login_signer,
                                       .pinned = options->pinned,
-                                      .is_wide = is_wide,
+                                      .is_wide = traits.is_wide,
                                       .unrecorded = options->unrecorded || adopts_denied,
-                                      .record_us = delay_ms == 0 ? 0 : now.us + delay_ms * 1000LL};
+                                      .record_us = traits.delay_ms == 0 ? 0 : now.us + traits.delay_ms * 1000LL};
         struct session_grant grant = {.id = named};
         if (adopts_denied)
             entry = guard_cache_get(guard->cache, named);
@@ -168,7 +181,7 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
 }
 
 static lapse_result begin_session(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
-                                  uint32_t delay_ms, bool is_wide, struct lapse_guard_decision *decision,
+                                  struct session_traits traits, struct lapse_guard_decision *decision,
                                   struct lapse_guard_session **session, struct lapse_error *error)
 {
     struct grant_id grant = {{0}};
@@ -192,7 +205,7 @@ static lapse_result begin_session(struct lapse_guard *guard, const struct lapse_
     const int64_t due_ms = guard_sessions_due_ms(&guard->sessions), record_check_us = guard->sessions.record_check_us;
     const bool is_retained = guard_retainers_contain(&guard->retainers, grant);
     struct guard_retainer *retainer = is_retained ? guard_retainers_acquire(&guard->retainers, grant) : NULL;
-    result = start_session(guard, options, grant, retainer, delay_ms, is_wide, decision, session, error);
+    result = start_session(guard, options, grant, retainer, traits, decision, session, error);
     if (is_retained)
         guard_retainers_release(&guard->retainers, retainer, false, guard_now_us(guard));
     const bool sooner =
@@ -205,7 +218,7 @@ static lapse_result begin_session(struct lapse_guard *guard, const struct lapse_
     guard_decided(guard, &options->query, decision);
     /* An application may start an unrecorded or deferred session for every request, so avoid waking the guard's
      * thread for such sessions. */
-    if (*session != NULL && (sooner || (!options->unrecorded && delay_ms == 0) || options->adopts))
+    if (*session != NULL && (sooner || (!options->unrecorded && traits.delay_ms == 0) || options->adopts))
         guard_wake(guard);
     return result;
 }
@@ -214,14 +227,21 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
                                        struct lapse_guard_decision *decision, struct lapse_guard_session **session,
                                        struct lapse_error *error)
 {
-    return begin_session(guard, options, 0, false, decision, session, error);
+    return begin_session(guard, options, (struct session_traits){0}, decision, session, error);
+}
+
+lapse_result guard_session_begin_since(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                       struct guard_position admitted, struct lapse_guard_decision *decision,
+                                       struct lapse_guard_session **session, struct lapse_error *error)
+{
+    return begin_session(guard, options, (struct session_traits){.admitted = admitted}, decision, session, error);
 }
 
 lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                           uint32_t delay_ms, struct lapse_guard_decision *decision,
                                           struct lapse_guard_session **session, struct lapse_error *error)
 {
-    return begin_session(guard, options, delay_ms, false, decision, session, error);
+    return begin_session(guard, options, (struct session_traits){.delay_ms = delay_ms}, decision, session, error);
 }
 
 lapse_result guard_session_begin_wide(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
@@ -229,7 +249,7 @@ lapse_result guard_session_begin_wide(struct lapse_guard *guard, const struct la
                                       struct lapse_error *error)
 {
     CHECK(!options->adopts);
-    return begin_session(guard, options, 0, true, decision, session, error);
+    return begin_session(guard, options, (struct session_traits){.is_wide = true}, decision, session, error);
 }
 
 void guard_session_retain_grant(struct lapse_guard_session *session)

@@ -73,6 +73,9 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
         set_refused(guard, false);
         return true;
     case GUARD_HISTORY_RESTORED:
+        pthread_mutex_lock(&guard->lock);
+        guard_missed_locks_reset(guard);
+        pthread_mutex_unlock(&guard->lock);
         guard_reset(guard, false);
         guard_stream_cancel(guard,
                             "the cluster was restored, and its recovery key has signed the restore; registering again");
@@ -102,17 +105,23 @@ int64_t guard_history_notify(struct lapse_guard *guard, int64_t now_us)
 {
     const struct guard_known *known = &guard->state.known;
     const struct lapse_guard_history *reported = &guard->history;
-    bool is_reported = known->epoch == reported->epoch && known->revision == reported->revision &&
-                       (!known->has_hash || memcmp(known->hash, reported->hash, sizeof reported->hash) == 0);
+    /* The next process applies only the lifted locks after the stored position (guard_missed_locks.c). */
+    const bool awaits_lock =
+        known->epoch == reported->epoch && guard->missed.newest_revision > guard->missed.settled.revision;
+    bool is_reported =
+        awaits_lock || (known->epoch == reported->epoch && known->revision == reported->revision &&
+                        (!known->has_hash || memcmp(known->hash, reported->hash, sizeof reported->hash) == 0));
     if (guard->callbacks.on_history == NULL || known->epoch == 0 || (is_reported && guard->history_due_us != 0))
         return INT64_MAX;
     if (now_us < guard->history_due_us)
         return guard->history_due_us;
-    guard->history.epoch = known->epoch;
-    guard->history.revision = known->revision;
-    memset(guard->history.hash, 0, sizeof guard->history.hash);
-    if (known->has_hash)
-        memcpy(guard->history.hash, known->hash, sizeof known->hash);
+    if (!awaits_lock) {
+        guard->history.epoch = known->epoch;
+        guard->history.revision = known->revision;
+        memset(guard->history.hash, 0, sizeof guard->history.hash);
+        if (known->has_hash)
+            memcpy(guard->history.hash, known->hash, sizeof known->hash);
+    }
     guard->history_due_us = now_us + HISTORY_INTERVAL_US;
     guard->callbacks.on_history(guard->arg, &guard->history);
     return INT64_MAX;

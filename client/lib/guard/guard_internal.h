@@ -29,6 +29,7 @@
 #include "client/lib/guard/guard_state.h"
 #include "client/lib/guard/guard_stream.h"
 #include "client/lib/guard/guard_tally.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/lib/include/lapse_guard.h"
 #include "client/lib/client.h"
 #include "client/rpc.h"
@@ -105,7 +106,8 @@ struct guard_settings {
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_termination_mode termination;
     bool incomplete_usage, is_confined, lists_each_session, defers_registration;
-    bool retains_grants; /* Uses are long-running (guard_retainers.h). */
+    bool retains_grants;  /* Uses are long-running (guard_retainers.h). */
+    bool adopts_sessions; /* A scan may let the sessions of an earlier process continue. */
     uint32_t supervised_units;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
     /* How long sessions continue after the lease has expired, as sent in lapse.v1.Registration. */
@@ -143,6 +145,14 @@ struct guard_batches {
     struct client_task last_task;
 };
 
+/* The state of guard_missed_locks.c. */
+struct guard_missed_locks {
+    struct guard_position settled; /* All locks up to here are enforced, also on the sessions of earlier processes. */
+    uint64_t newest_revision;      /* The newest lock that has arrived since `settled` was set, or 0. */
+    struct guard_locks *lifted;    /* NULL if there is none. */
+    uint64_t dropped_revision;     /* The newest lock that did not fit into `lifted`. It denies every query. */
+};
+
 struct lapse_guard {
     struct lapse_client *client;
     struct guard_reaper *reaper;
@@ -171,6 +181,7 @@ struct lapse_guard {
     struct guard_uses uses;
     uint32_t n_uses, n_exhaustions; /* The numbers of entries in `uses` with a positive count and with a count of 0. */
     struct guard_retainers retainers;
+    struct guard_missed_locks missed;
     char message[LAPSE_ERROR_MESSAGE_SIZE];
     char endpoint[LINK_ENDPOINT_SIZE];
     char problem[LIMIT_POINT_PROBLEM + 1]; /* The last argument of lapse_guard_set_problem. */
@@ -348,6 +359,18 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
 void guard_history_lost(struct lapse_guard *guard);
 /* Calls on_history if the position has changed and a call is due. Returns when the next call is due, or INT64_MAX. */
 int64_t guard_history_notify(struct lapse_guard *guard, int64_t now_us);
+
+/* --- guard_missed_locks.c ----------------------------------------------------------------------------------------- */
+
+/* Records a lock from a snapshot or an event. Call it on the guard's thread, before an unlock takes effect. */
+void guard_missed_locks_note(struct lapse_guard *guard, const struct lapse_lock *lock, bool is_lifted);
+/* Discards the recorded locks, and treats the known history as settled. Call it under the lock. */
+void guard_missed_locks_reset(struct lapse_guard *guard);
+/* Does the same if the scan is verified and `enforced` includes all recorded locks. Call it under the lock. */
+void guard_missed_locks_settle(struct lapse_guard *guard, uint64_t enforced);
+/* Returns whether a lifted lock terminates a session that was admitted at `admitted`. Call it under the lock. */
+bool guard_missed_locks_deny(const struct lapse_guard *guard, const struct guard_view *view,
+                             const struct grant_query *query, struct guard_position admitted);
 
 /* --- guard_batches.c: the guard's thread -------------------------------------------------------------------------- */
 

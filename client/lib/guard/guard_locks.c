@@ -318,6 +318,15 @@ bool guard_lock_denies(const struct lapse_lock *lock, const struct grant_query *
     return false;
 }
 
+bool guard_locks_deny_after(const struct guard_locks *locks, const struct grant_query *query, uint64_t revision)
+{
+    for (const struct known_lock *lock = locks->known; lock != NULL; lock = lock->hh.next)
+        for (uint32_t i = 0; lock->revision > revision && i < lock->n_targets; i++)
+            if (target_denies(&lock->targets[i].target, query))
+                return true;
+    return false;
+}
+
 static bool denied_at(const struct guard_lock_shard *shard, uint64_t hash, const struct grant_query *query)
 {
     for (uint32_t slot = (uint32_t)hash & shard->mask; shard->slots[slot] != 0; slot = (slot + 1) & shard->mask) {

@@ -64,6 +64,7 @@ static void handle_exposure_event(struct lapse_guard *guard, const struct lapse_
 
 static void handle_lock_event(struct lapse_guard *guard, struct guard_locks *locks, const struct lapse_event *event)
 {
+    guard_missed_locks_note(guard, &event->lock, event->type == LAPSE_EVENT_UNLOCKED);
     if (event->type == LAPSE_EVENT_UNLOCKED) {
         guard_locks_lift(locks, event->lock.name, event->revision);
     } else if (!guard_locks_put(locks, &event->lock)) {
@@ -258,6 +259,7 @@ static void handle_snapshot_lock(struct lapse_guard *guard, const struct lapse_l
 {
     if (!begin_staging(guard))
         return;
+    guard_missed_locks_note(guard, lock, *lock->lifted != '\0');
     if (*lock->lifted != '\0')
         guard_enforce_lifted_lock(guard, *lock);
     else if (!guard_locks_put(guard->staging_locks, lock))

@@ -13,6 +13,12 @@ struct guard_traits {
     bool lists_each_session;
     bool starts_sessions;     /* A session can follow a use even if the point registers with LAPSE_TERMINATION_NONE. */
     bool defers_registration; /* The guard stays in the state STARTING until guard_register is called. */
+    bool never_adopts;        /* A scan terminates all sessions that it finds, so it needs no lifted locks. */
+};
+
+/* A position in the cluster's history. The epoch 0 means that it is unknown. */
+struct guard_position {
+    uint64_t epoch, revision;
 };
 
 /* Like lapse_guard_open, but also applies `traits`. */
@@ -22,6 +28,14 @@ lapse_result guard_open_with_traits(const struct lapse_guard_options *options, s
 /* Starts the registration of a guard with `defers_registration`, which fences any other process with the same ID.
  * Further calls have no effect. Call it on the thread that closes the guard. */
 void guard_register(struct lapse_guard *guard);
+/* Like lapse_guard_session_begin. With `options->adopts`, the session is terminated by each lifted lock that was set
+ * after `admitted`. If that position is unknown, the option `history` takes its place. */
+lapse_result guard_session_begin_since(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                       struct guard_position admitted, struct lapse_guard_decision *decision,
+                                       struct lapse_guard_session **session, struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true if an earlier process's sessions for this query must be terminated, because that process may have missed
+ * a lock that has been lifted since. Call it during a scan, on any thread. */
+bool guard_has_missed_lock(struct lapse_guard *guard, const struct lapse_guard_query *query);
 /* Keeps this guard from exhausting the session's grant until the session is closed. Call it for a session that starts
  * before its use is consumed. Any thread may call this function. */
 void guard_session_retain_grant(struct lapse_guard_session *session);

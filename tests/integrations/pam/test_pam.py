@@ -1261,6 +1261,21 @@ if {closes}:
         session.clean()
         self.wait_resolved(grant)
 
+    def test_G5_the_next_agent_applies_a_lifted_lock_only_to_the_sessions_from_before_it(self):
+        grant = self.grant(USER, "host/web1", "sudo")
+        earlier = self.sudo_session("before-lock")
+        self.agent.stop()
+        self.cluster.lapse("operator", "lock", "resource", "host/web1", "--reason", "intrusion", "--until", "committed")
+        self.cluster.lapse("operator", "unlock", "resource:host/web1")
+        self.agent.start()
+        self.wait_resolved(grant)
+        self.assertEqual(earlier.alive(), [])
+        later = self.sudo_session("after-lock")
+        self.agent.stop(signal.SIGKILL)
+        self.agent.start()
+        self.wait_resolved(grant)
+        self.assertEqual(len(later.alive()), 4)
+
     def test_a_session_is_adopted_by_the_next_agent(self):
         grant = self.grant(USER, "host/web1", "sudo")
         for i, sig in enumerate((signal.SIGKILL, signal.SIGTERM)):

@@ -248,6 +248,25 @@ role.write = orders_write
         self.assertIn("revoking a database role that no active grant allows", self.provisioner.log())
 
     @starts_own_provisioner
+    def test_G5_restarted_provisioner_applies_a_lifted_lock_only_to_the_connections_from_before_it(self):
+        self.provisioner = self.start_provisioner("lifted").wait_settled().restart_as_container("db1")
+        self.grant()
+        with self.server.session("dev1", "orders") as session:
+            self.assertEqual(session.ask("SELECT 1"), "1")
+            self.provisioner.stop()
+            self.cluster.lapse("operator", "lock", "resource", self.resource, "--reason", "intrusion", code=ABSENT)
+            self.cluster.lapse("operator", "unlock", f"resource:{self.resource}")
+            self.provisioner.start()
+            wait_scanned(self.cluster, self.resource)
+            self.assertEqual(self.server.backends("dev1"), [])
+        with self.server.session("dev1", "orders") as session:
+            self.assertEqual(session.ask("SELECT 1"), "1")
+            self.provisioner.stop()
+            self.provisioner.start()
+            wait_scanned(self.cluster, self.resource)
+            self.assertEqual(session.ask("SELECT 1"), "1")
+
+    @starts_own_provisioner
     def test_dedicated_account_cannot_log_in_without_a_grant(self):
         self.server.sql("ALTER ROLE lapse_provisioner CREATEROLE; ALTER ROLE dev1 NOLOGIN")
         if major_version() >= 16:

@@ -675,6 +675,41 @@ Test(guard_exposures, G5_work_that_a_scan_adopts_is_reported_with_the_scan)
     end(&f);
 }
 
+static const char *adopt_session(struct fixture *f, const char *resource)
+{
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    const struct lapse_guard_session_options options = {
+        .query = {.subject = "user:dev1@example.com", .resource = resource, .action = "read"},
+        .grant = fake_edge_id(2),
+        .data = &f->seen,
+        .adopts = true};
+    expect(lapse_is_ok(lapse_guard_session_begin(f->guard, &options, &decision, &session, NULL)));
+    lapse_guard_session_close(session, NULL);
+    return decision.verdict;
+}
+
+Test(guard_exposures, G5_a_lifted_lock_applies_to_adopted_sessions_until_a_scan_of_any_process_is_verified)
+{
+    for (int is_verified = 0; is_verified <= 1; is_verified++) {
+        struct fixture f;
+        begin_point(&f, 60000);
+        add_grant(&f);
+        const uint64_t locked = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/t1");
+        wait_revision(&f, fake_edge_unlock(f.edge, "db/test/t1"));
+        expect_str_eq(adopt_session(&f, "db/test/t1"), "LOCKED");
+        expect_str_eq(adopt_session(&f, "db/test/t2"), "ALLOWS");
+        lapse_guard_session_close(enter_table(&f, 1), NULL);
+        if (is_verified) {
+            lapse_guard_scan_complete(f.guard);
+            WAIT_FOR(f.edge, f.edge->messages.report.scan_revision != 0);
+            expect_str_eq(adopt_session(&f, "db/test/t1"), "ALLOWS");
+        }
+        end(&f);
+        expect_eq(f.seen.history.revision >= locked, is_verified, "the position for the next process");
+    }
+}
+
 /* Waits for a report with `n` sessions, and returns its `after_revision`. The node must be holding its results. */
 static uint64_t wait_for_window(struct fixture *f, uint32_t n)
 {
