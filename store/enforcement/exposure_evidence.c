@@ -2,6 +2,7 @@
 #include "store/enforcement/exposure_evidence.h"
 
 #include "base/minmax.h"
+#include "proto/command/exposure_reasons.h"
 #include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/enforcement/exposure_summary.h"
@@ -580,7 +581,7 @@ static const char *describe_end(enum point_end end)
         return "the point's lease expired, and work that it had admitted may continue";
     if (end == POINT_END_FENCED)
         return "the point was replaced or locked, and work that it had admitted may continue";
-    return "the point stopped without verifying that all of its sessions were terminated";
+    return EXPOSURE_REASON_STOPPED;
 }
 
 /* Marks the exposure as that of a removed instance. From `revision` on, a scan for leftover sessions, or a report from

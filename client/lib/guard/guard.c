@@ -78,6 +78,7 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
     view->failed = guard->failed;
     view->is_denied = guard->is_denied;
     view->lease_expiry_us = guard->lease_expiry_us;
+    view->inherited_until_us = guard->handover.sessions_until_us;
     return view;
 }
 
@@ -85,8 +86,10 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
  * were removed from the cache become invisible to checks before the guard sends its next message. */
 static void guard_publish(struct lapse_guard *guard)
 {
-    if (guard_state_phase(&guard->state, guard_now_us(guard)) == GUARD_DECIDING)
+    if (guard_state_phase(&guard->state, guard_now_us(guard)) == GUARD_DECIDING) {
         guard->lease_expiry_us = guard->state.valid_until_us;
+        guard->handover.sessions_until_us = 0;
+    }
     struct guard_view *old = atomic_exchange(&guard->view, view_new(guard));
     guard_reaper_defer(guard->reaper, &old->garbage, view_release);
     guard->changed_view = false;
@@ -245,7 +248,7 @@ static bool is_denied_by_lock(void *lock, const struct lapse_guard_session *sess
 
 void guard_enforce_lifted_lock(struct lapse_guard *guard, struct lapse_lock lock)
 {
-    if (lock.revision <= guard->state.known.revision)
+    if (lock.revision <= guard_applied_position(guard).revision)
         return;
     const struct session_end end = {.reason = "LOCKED", .detail = lock.reason, .revision = lock.revision};
     pthread_mutex_lock(&guard->lock);
@@ -290,6 +293,7 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
         .revision = missing_since};
     struct guard_cache *old = guard->cache;
     struct guard_use *use;
+    guard->handover.applied = (struct guard_position){0};
     guard_cache_share(guard->staging);
     guard_locks_free(guard->locks);
     guard->locks = guard->staging_locks;
@@ -483,6 +487,7 @@ static void run_iteration(struct lapse_guard *guard)
     report_state(guard, now_us);
     guard_state_receive(&guard->state);
     run_session_callbacks(guard);
+    guard_settle_reduced_scope(guard);
     confirm_sessions(guard);
     guard_second_stream_update(guard, now_us);
     due_us = min_i64(due_us, guard->state.valid_until_us > now_us ? guard->state.valid_until_us : INT64_MAX);
@@ -767,6 +772,9 @@ static void guard_free(struct lapse_guard *guard)
     free(guard->domains);
     guard_sessions_free(&guard->sessions);
     guard_uses_free(guard);
+    free(guard->handover.reports);
+    buf_free(&guard->handover.lists);
+    buf_free(&guard->handover.links);
     free(atomic_load(&guard->view));
     CHECK(pthread_mutex_destroy(&guard->lock) == 0 && pthread_cond_destroy(&guard->changed) == 0);
     free(guard);
@@ -813,6 +821,8 @@ static lapse_result open_guard(struct client_thread *thread, struct guard_traits
         !traits.never_adopts && guard->callbacks.on_scan != NULL && settings.termination != LAPSE_TERMINATION_NONE;
     guard_history_begin(guard, options->history, &head);
     guard_missed_locks_reset(guard);
+    if (traits.predecessor != NULL)
+        guard_inherit(guard, traits.predecessor);
     result = guard_reaper_new(&guard->reaper, error);
     struct lapse_client_options client = options->client;
     /* Make the keepalive interval longer than the interval of the guard's own pings, because the purpose of a long
@@ -880,6 +890,8 @@ void guard_finish(struct lapse_guard *guard)
 static void run_close(struct client_task *task)
 {
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, close_task);
+    if (guard->handover.is_leaving)
+        run_session_callbacks(guard);
     guard->closing = true;
     guard->history_due_us = 0;
     (void)guard_history_notify(guard, guard_now_us(guard));
@@ -893,7 +905,7 @@ static void run_close(struct client_task *task)
     client_wait_end(guard->client, &guard->failover.pending);
     if (guard->stream.state == GUARD_STREAM_CLOSED) {
         guard_finish(guard);
-    } else if (guard_stream_is_usable(&guard->stream) && !is_list_outdated) {
+    } else if (guard_stream_is_usable(&guard->stream) && !is_list_outdated && !guard->handover.omits_goodbye) {
         guard_stream_leave(guard, leaves_work);
         guard->close_by_us = guard_now_us(guard) + DEREGISTER_MS * 1000LL;
         arm_timer(guard, guard->close_by_us);
@@ -911,8 +923,9 @@ static bool is_abandoned(void *arg, const struct lapse_guard_session *session)
 static bool is_flushed(const struct lapse_guard *guard)
 {
     const struct guard_sessions *sessions = &guard->sessions;
-    return sessions->n_reports == 0 && TAILQ_EMPTY(&sessions->calls) && guard->n_exhaustions == 0 &&
-           guard_retainers_due_us(&guard->retainers) > 0 &&
+    /* A successor inherits the session reports, so they must not prolong its restart. */
+    return (sessions->n_reports == 0 || guard->handover.is_leaving) && TAILQ_EMPTY(&sessions->calls) &&
+           guard->n_exhaustions == 0 && guard_retainers_due_us(&guard->retainers) > 0 &&
            sessions->exposures.committed.version == sessions->exposures.version;
 }
 
@@ -925,28 +938,32 @@ static bool may_flush(const struct lapse_guard *guard)
     return may_connect && !guard->awaits_register_call;
 }
 
-void lapse_guard_close(struct lapse_guard *guard)
+void guard_end_abandoned(struct lapse_guard *guard)
 {
-    if (guard == NULL || guard_is_forked(guard) || client_thread_is_stopped(guard->client->thread))
-        return;
-    CHECK(!client_is_own_thread(guard->client));
-    const struct timespec until = clock_moment_after(LIMIT_USE_CLOSE_MS);
-    /* A later process cannot find the sessions that were closed without a verified termination, so report them as
-     * exposures now. */
-    pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
     const struct session_end end = {.reason = "STALE", .detail = ""};
     guard_sessions_end_matching(&guard->sessions, is_abandoned, NULL, &end, &now);
+}
+
+void guard_flush(struct lapse_guard *guard, uint32_t timeout_ms)
+{
+    const struct timespec until = clock_moment_after(timeout_ms);
+    pthread_mutex_lock(&guard->lock);
+    guard_end_abandoned(guard); /* A later process could not find these sessions. */
     /* A point that misses uses cannot name all grants. For example, one database role serves all grants of a user. */
     if (!guard->settings.incomplete_usage)
         guard_sessions_list_grants(&guard->sessions);
     guard->is_flushing = true;
     pthread_mutex_unlock(&guard->lock);
-    guard_batches_send_last(guard);
+    guard_batches_send_last(guard, timeout_ms);
     pthread_mutex_lock(&guard->lock);
     for (int waited = 0; waited == 0 && !is_flushed(guard) && may_flush(guard);)
         waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
     pthread_mutex_unlock(&guard->lock);
+}
+
+bool guard_stop(struct lapse_guard *guard)
+{
     guard->close_task.run = run_close;
     (void)client_post(guard->client, &guard->close_task);
     pthread_mutex_lock(&guard->lock);
@@ -954,8 +971,19 @@ void lapse_guard_close(struct lapse_guard *guard)
         continue;
     const bool is_closed = guard->closed;
     pthread_mutex_unlock(&guard->lock);
-    if (!is_closed)
+    return is_closed;
+}
+
+void lapse_guard_close(struct lapse_guard *guard)
+{
+    if (guard == NULL || guard_is_forked(guard) || client_thread_is_stopped(guard->client->thread))
         return;
+    CHECK(!client_is_own_thread(guard->client));
+    if (!guard->handover.is_leaving) {
+        guard_flush(guard, LIMIT_USE_CLOSE_MS);
+        if (!guard_stop(guard))
+            return;
+    }
     lapse_client_free(guard->client);
     guard_free(guard);
 }

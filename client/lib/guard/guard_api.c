@@ -115,6 +115,8 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
     struct guard_canonical_query normalized;
     struct lapse_guard_decision decided;
     struct lapse_guard_session *session = NULL;
+    if (guard->handover.is_leaving)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the enforcement point is restarting; retry");
     /* The caller holds the lock. Use the current cache and locks, which may not be published yet, so that the session
      * cannot miss a revocation that is being applied. */
     int64_t now_us = guard_now_us(guard);

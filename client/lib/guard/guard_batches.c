@@ -146,9 +146,9 @@ static void run_last(struct client_task *task)
     guard_wake(guard);
 }
 
-void guard_batches_send_last(struct lapse_guard *guard)
+void guard_batches_send_last(struct lapse_guard *guard, uint32_t timeout_ms)
 {
-    const struct timespec until = clock_moment_after(LIMIT_USE_CLOSE_MS);
+    const struct timespec until = clock_moment_after(timeout_ms);
     int waited = 0;
     guard->batches.last_task.run = run_last;
     (void)client_post(guard->client, &guard->batches.last_task);

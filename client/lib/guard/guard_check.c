@@ -42,7 +42,10 @@ const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us)
      * registration. */
     if (state == LAPSE_GUARD_FENCED || (state == LAPSE_GUARD_FAILED && view->is_denied))
         return lapse_guard_state_name(state);
-    return view->settings->max_stale_ms == 0 || now_us >= guard_view_sessions_until_us(view) ? "STALE" : NULL;
+    /* Inherited sessions may continue for the rest of the predecessor's lease. */
+    const bool is_taking_over = view->inherited_until_us != 0 && state == LAPSE_GUARD_STARTING;
+    const bool requires_lease = view->settings->max_stale_ms == 0 && !is_taking_over;
+    return requires_lease || now_us >= guard_view_sessions_until_us(view) ? "STALE" : NULL;
 }
 
 bool guard_canonicalize_query(const struct guard_view *view, const struct lapse_guard_query *query,

@@ -69,6 +69,7 @@ struct guard_view {
     uint32_t process; /* The value of guard_process() in the only process that may use this view. */
     bool failed, is_denied;
     int64_t lease_expiry_us;
+    int64_t inherited_until_us; /* As `sessions_until_us` in struct guard_handover. */
 };
 
 /* Decision counters for one thread slot. Each slot has its own cache line, to avoid contention. */
@@ -153,6 +154,19 @@ struct guard_missed_locks {
     uint64_t dropped_revision;     /* The newest lock that did not fit into `lifted`. It denies every query. */
 };
 
+/* The state of guard_handover.c. */
+struct guard_handover {
+    /* When the predecessor would have terminated its sessions without a renewal; 0 once this process has had a lease. */
+    int64_t sessions_until_us;
+    struct guard_position applied; /* The predecessor's guard_applied_position, until the first snapshot is complete. */
+    struct session_report **reports; /* The inherited reports. The pointers are valid until the registration. */
+    uint32_t n_reports;
+    bool is_leaving; /* No session may start. Written under the lock. */
+    /* Barriers must wait for the lease's expiry, because no exposure would cover some sessions. Written under the lock. */
+    bool omits_goodbye;
+    struct buf lists, links; /* The memory of the results of guard_save and guard_session_save. */
+};
+
 struct lapse_guard {
     struct lapse_client *client;
     struct guard_reaper *reaper;
@@ -209,6 +223,7 @@ struct lapse_guard {
     struct guard_second_stream second;
     struct guard_failover failover;
     struct guard_batches batches;
+    struct guard_handover handover;
     uint8_t instance[16], process_id[16];
     bool is_flushing; /* lapse_guard_close is waiting for the reports. Written under the lock. */
     int64_t tokens, tokens_us;
@@ -238,6 +253,13 @@ static inline int64_t guard_lease_us(const struct lapse_guard *guard)
     return (int64_t)guard->lease_ms * 1000;
 }
 
+/* Returns the position up to which all locks have been applied to the guard's sessions. */
+static inline struct guard_position guard_applied_position(const struct lapse_guard *guard)
+{
+    const struct guard_position known = {guard->state.known.epoch, guard->state.known.revision};
+    return guard->handover.applied.epoch != 0 ? guard->handover.applied : known;
+}
+
 /* Returns true in a forked child. The child has none of the guard's threads, and mutexes may be locked permanently. */
 static inline bool guard_is_forked(const struct lapse_guard *guard)
 {
@@ -254,7 +276,8 @@ enum lapse_guard_state guard_view_state(const struct guard_view *view, int64_t n
 /* Returns the time at which all sessions must be terminated unless the lease is renewed. */
 static inline int64_t guard_view_sessions_until_us(const struct guard_view *view)
 {
-    return view->lease_expiry_us + view->settings->max_stale_ms * 1000ll;
+    const int64_t until_us = view->lease_expiry_us + view->settings->max_stale_ms * 1000ll;
+    return view->inherited_until_us != 0 && view->inherited_until_us < until_us ? view->inherited_until_us : until_us;
 }
 /* Returns the reason for which the guard's state requires all sessions to be terminated, or NULL if they may
  * continue. */
@@ -314,6 +337,13 @@ bool guard_head_read(struct slice bytes, struct guard_head *head);
 /* Empties the cache and starts a new instance, unless `fenced` is true. All checks are denied from now on. */
 void guard_reset(struct lapse_guard *guard, bool fenced);
 void guard_set_message(struct lapse_guard *guard, const char *message);
+/* Starts the termination of the sessions that were closed without a verified termination, which makes them exposures.
+ * Call it under the lock. */
+void guard_end_abandoned(struct lapse_guard *guard);
+/* The first step of lapse_guard_close, on its thread. Waits at most `timeout_ms` until the reports are committed. */
+void guard_flush(struct lapse_guard *guard, uint32_t timeout_ms);
+/* The second step, which deregisters. Returns false if the guard's thread has stopped because the process is exiting. */
+bool guard_stop(struct lapse_guard *guard);
 /* Completes lapse_guard_close after the last stream has closed. */
 void guard_finish(struct lapse_guard *guard);
 /* Like lapse_guard_open, but runs the guard on `thread`, which other guards may share. With NULL it starts a thread. */
@@ -360,6 +390,15 @@ void guard_history_lost(struct lapse_guard *guard);
 /* Calls on_history if the position has changed and a call is due. Returns when the next call is due, or INT64_MAX. */
 int64_t guard_history_notify(struct lapse_guard *guard, int64_t now_us);
 
+/* --- guard_handover.c --------------------------------------------------------------------------------------------- */
+
+/* Copies the state of a predecessor into a guard whose thread has not started. */
+void guard_inherit(struct lapse_guard *guard, const struct handover_guard *saved);
+/* Clears `is_scope_reduced` once the sessions outside the scope are closed. If a termination has failed, this instance
+ * cannot report it for the previous scope. The guard then registers under a new process ID, so that the predecessor's
+ * exposure stays open. Runs on the guard's thread. */
+void guard_settle_reduced_scope(struct lapse_guard *guard);
+
 /* --- guard_missed_locks.c ----------------------------------------------------------------------------------------- */
 
 /* Records a lock from a snapshot or an event. Call it on the guard's thread, before an unlock takes effect. */
@@ -381,8 +420,8 @@ void guard_batches_drop(struct lapse_guard *guard);
 int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us);
 /* Handles the result of a batch. Returns false if the result is for another request. */
 bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_result *result);
-/* Waits until all uses are recorded, for at most LIMIT_USE_CLOSE_MS. It runs on the thread that closes the guard. */
-void guard_batches_send_last(struct lapse_guard *guard);
+/* Waits until all uses are recorded, for at most `timeout_ms`. It runs on the thread that closes the guard. */
+void guard_batches_send_last(struct lapse_guard *guard, uint32_t timeout_ms);
 
 /* --- guard_uses.c ------------------------------------------------------------------------------------------------- */
 

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "base/minmax.h"
 #include "client/lib/guard/guard_sessions.h"
+#include "proto/handover.h"
 
 /* --- Shares ------------------------------------------------------------------------------------------------------- */
 
@@ -45,11 +46,11 @@ static bool is_within_share(uint32_t own, uint32_t total)
     return own + total < LIMIT_SESSIONS_PER_POINT;
 }
 
-bool session_share_acquire(struct guard_sessions *sessions, struct lapse_guard_session *session)
+bool session_share_acquire(struct guard_sessions *sessions, struct lapse_guard_session *session, bool is_exempt)
 {
     struct session_share *share = get_share(sessions, session->query.subject);
-    if (!is_within_share(share->n_sessions, sessions->n_recorded) ||
-        !is_within_share(share->n_reports, sessions->n_reports)) {
+    if (!is_exempt && (!is_within_share(share->n_sessions, sessions->n_recorded) ||
+                       !is_within_share(share->n_reports, sessions->n_reports))) {
         free_share_if_unused(sessions, share);
         return false;
     }
@@ -130,10 +131,11 @@ static const char *copy_text(char **at, struct slice text)
     return copy;
 }
 
-static struct session_report *add_report(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                                         struct slice record, struct slice advisory, struct slice failure)
+/* Allocates a report, and queues it after `previous`, which is the same session's preceding report or NULL. */
+static struct session_report *new_report(struct guard_sessions *sessions, struct session_share *share,
+                                         struct session_report *previous, struct slice description, struct slice record,
+                                         struct slice advisory, struct slice failure)
 {
-    const struct slice description = slice_str(session->description);
     struct session_report *report =
         mem_calloc(1, sizeof *report + description.len + record.len + advisory.len + failure.len + 4);
     char *at = report->strings;
@@ -141,18 +143,40 @@ static struct session_report *add_report(struct guard_sessions *sessions, struct
     report->record = copy_text(&at, record);
     report->advisory = copy_text(&at, advisory);
     report->failure = copy_text(&at, failure);
-    report->share = session->share;
+    report->share = share;
     report->sequence = ++sessions->last_sequence;
+    if (previous != NULL)
+        previous->successor = report;
+    else
+        queue_report(sessions, report);
+    share->n_reports++;
+    sessions->n_reports++;
+    return report;
+}
+
+static struct session_report *add_report(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                                         struct slice record, struct slice advisory, struct slice failure)
+{
+    struct session_report *report = new_report(sessions, session->share, session->last_report,
+                                               slice_str(session->description), record, advisory, failure);
     report->started_ms = session->started_ms;
     memcpy(report->session, session->id, sizeof report->session);
     grant_id_format(session->group->grant, report->grant);
-    if (session->last_report != NULL)
-        session->last_report->successor = report;
-    else
-        queue_report(sessions, report);
     session_report_unlink(session);
-    report->share->n_reports++;
-    sessions->n_reports++;
+    return report;
+}
+
+struct session_report *session_report_restore(struct guard_sessions *sessions, const struct handover_report *saved,
+                                              struct session_report *previous)
+{
+    const struct slice none = {0};
+    struct session_report *report = new_report(sessions, get_share(sessions, saved->subject), previous,
+                                               saved->description, none, none, saved->failure);
+    report->ended = saved->ended;
+    report->started_ms = saved->started_ms;
+    report->ended_ms = saved->ended_ms;
+    memcpy(report->session, saved->session.bytes, sizeof report->session);
+    grant_id_format(saved->grant, report->grant);
     return report;
 }
 

@@ -53,8 +53,7 @@ struct session_group *session_group_find(struct guard_sessions *sessions, struct
     return group;
 }
 
-void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
-                         struct lapse_guard_session *session)
+struct session_group *session_group_get(struct guard_sessions *sessions, const struct session_grant *grant)
 {
     struct session_group *group = session_group_find(sessions, grant->id);
     if (group == NULL) {
@@ -64,6 +63,15 @@ void session_group_enter(struct guard_sessions *sessions, const struct session_g
         HASH_ADD(hh, sessions->groups, grant, sizeof group->grant, group);
         sessions->exposures.has_unlisted_grant = sessions->exposures.has_listed_grants;
     }
+    if (group->deadline_ms == 0)
+        group->deadline_ms = grant->deadline_ms;
+    return group;
+}
+
+void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
+                         struct lapse_guard_session *session)
+{
+    struct session_group *group = session_group_get(sessions, grant);
     int64_t due_ms = session->warn_ms < group->deadline_ms ? session->warn_ms : group->deadline_ms;
     session->group = group;
     group->n_open++;

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/lib/guard/limits.h"
+#include "proto/command/exposure_reasons.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "client/lib/reserved.h"
@@ -167,12 +168,16 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
     queue_callback(sessions, session, SESSION_CALL_TERMINATE);
 }
 
-/* Returns ExposureReport.after_revision for a session that is not OPEN. The store cannot derive from a grant that a
+static bool has_other_presenter(const struct grant_query *query)
+{
+    return query->spiffe_id.len > 0 && !slice_equal(query->spiffe_id, query->subject);
+}
+
+/* Returns ExposureReport.after_revision for an unverified session. The store cannot derive from a grant that a
  * lock on another presenter covers the session. */
 static uint64_t find_after_revision(const struct lapse_guard_session *session)
 {
-    const struct grant_query *query = &session->query;
-    if (session->is_leftover || (query->spiffe_id.len > 0 && !slice_equal(query->spiffe_id, query->subject)))
+    if (session->is_leftover || has_other_presenter(&session->query))
         return 0;
     return max_u64(session->settled, 1);
 }
@@ -265,8 +270,8 @@ static void put_unverified(struct guard_sessions *sessions, struct lapse_guard_s
         guard_exposures_remove(exposures, session->unverified);
         session->unverified = NULL;
     }
-    const bool may_share =
-        session->unverified == NULL && unverified->grants.len > 0 && !sessions->options.lists_each_session;
+    const bool may_share = session->phase == SESSION_UNVERIFIED && session->unverified == NULL &&
+                           unverified->grants.len > 0 && !sessions->options.lists_each_session;
     if (may_share && guard_exposures_join(exposures, unverified, session->ending_us, &session->unverified))
         return;
     session->unverified =
@@ -275,20 +280,27 @@ static void put_unverified(struct guard_sessions *sessions, struct lapse_guard_s
             : guard_exposures_put(exposures, session->unverified, unverified, find_after_revision(session));
 }
 
-/* Adds a session that is not OPEN to the set of unverified sessions, or updates its entry there. */
-static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session)
+const char *session_failure(const struct lapse_guard_session *session)
 {
-    if (session->phase == SESSION_ENDING)
-        TAILQ_REMOVE(&sessions->ending, session, in_ending);
-    session->phase = SESSION_UNVERIFIED;
-    if (!sessions->options.reports_exposures)
-        return;
+    if (session->phase != SESSION_UNVERIFIED && !session->is_abandoned)
+        return EXPOSURE_REASON_RESTARTING;
+    return session->failure != NULL ? session->failure : "the session was not terminated in time";
+}
+
+static bool is_ended_by_earlier_grant(const struct lapse_guard_session *session)
+{
+    return session->phase != SESSION_OPEN && grant_id_compare(session->ended_grant, session->group->grant) != 0;
+}
+
+/* Adds a session to the set of unverified sessions, or updates its entry there. */
+static void expose_session(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
     struct buf grants;
     buf_init(&grants, LIMIT_EXPOSURE_REPORT_BYTES);
     struct wire_writer writer = wire_writer(&grants);
     const struct session_link *link = SLIST_FIRST(&session->links);
     exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){session->group->grant});
-    if (grant_id_compare(session->ended_grant, session->group->grant) != 0)
+    if (is_ended_by_earlier_grant(session))
         exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){session->ended_grant});
     for (uint32_t n = 2; link != NULL && n < LIMIT_EXPOSURE_SESSION_GRANTS; n++, link = SLIST_NEXT(link, in_session))
         exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){link->group->grant});
@@ -304,13 +316,41 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
         .login_key = query->key.len == LOGIN_KEY_BYTES ? query->key : (struct slice){0},
         .token_login_key = query->token_login_key,
         .description = slice_str(session->description),
-        .reason = slice_str(session->failure != NULL ? session->failure : "the session was not terminated in time"),
+        .reason = slice_str(session_failure(session)),
         .since_ms = session->ending_ms,
         .abandoned = session->is_abandoned,
     };
     memcpy(unverified.id.bytes, session->id, sizeof session->id);
     put_unverified(sessions, session, &unverified);
     buf_free(&grants);
+}
+
+/* The session must not be OPEN. */
+static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    if (session->phase == SESSION_ENDING)
+        TAILQ_REMOVE(&sessions->ending, session, in_ending);
+    session->phase = SESSION_UNVERIFIED;
+    sessions->has_had_failure = true;
+    if (sessions->options.reports_exposures)
+        expose_session(sessions, session);
+}
+
+bool guard_sessions_expose_uncovered(struct guard_sessions *sessions)
+{
+    struct lapse_guard_session *session;
+    bool has_any = false;
+    if (!sessions->options.reports_exposures)
+        return false;
+    for (struct session_group *group = sessions->groups; group != NULL; group = group->hh.next)
+        TAILQ_FOREACH (session, &group->sessions, in_group) {
+            if (!has_other_presenter(&session->query) && !is_ended_by_earlier_grant(session))
+                continue;
+            has_any = true;
+            if (session->unverified == NULL)
+                expose_session(sessions, session);
+        }
+    return has_any;
 }
 
 /* Stores the reason for a failed termination. Returns true if the reason has changed. */
@@ -487,6 +527,8 @@ int64_t guard_sessions_mark_overdue(struct guard_sessions *sessions, int64_t now
 uint64_t guard_sessions_settled(const struct guard_sessions *sessions)
 {
     const struct lapse_guard_session *oldest = TAILQ_FIRST(&sessions->ending);
+    if (sessions->is_scope_reduced)
+        return 0;
     return oldest == NULL ? sessions->received : oldest->settled;
 }
 
@@ -558,11 +600,15 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
         return NULL;
     struct lapse_guard_session *session = mem_calloc(1, sizeof *session + strings_size(terms));
     copy_strings(session, terms);
-    if (!terms->unrecorded && !session_share_acquire(sessions, session)) {
+    /* Shares depend on the order of arrival, and the predecessor has already applied them. */
+    if (!terms->unrecorded && !session_share_acquire(sessions, session, terms->restored_id != NULL)) {
         free(session);
         return NULL;
     }
-    CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
+    if (terms->restored_id != NULL)
+        memcpy(session->id, terms->restored_id, sizeof session->id);
+    else
+        CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
     session->data = terms->data;
     session->pinned = terms->pinned;
     session->is_wide = terms->is_wide;
@@ -579,7 +625,8 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     sessions->n++;
     if (!terms->unrecorded && terms->record_us != 0)
         session_report_defer(sessions, session, terms->record_us);
-    session_report_begin(sessions, session);
+    if (terms->restored_id == NULL) /* Otherwise session_reports_resend_starts reports it. */
+        session_report_begin(sessions, session);
     return session;
 }
 

@@ -35,6 +35,8 @@
 
 #define SESSION_ID_SIZE 16
 
+struct handover_report;
+
 enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_UNVERIFIED };
 
 struct session_group {
@@ -185,6 +187,10 @@ struct guard_sessions {
     /* The current instance has received a lease. Until then, barriers may skip it, so a session may move only to an
      * extension of its grant, which the previous instance's exposure covers (rule P10 in docs/design/leases.md). */
     bool has_had_lease;
+    /* A predecessor with a wider scope may have passed on sessions that this instance's exposures would not cover, so no
+     * revision is settled. Only the guard's thread changes it. */
+    bool is_scope_reduced;
+    bool has_had_failure; /* A session has become UNVERIFIED. */
     struct guard_exposures exposures;
     TAILQ_HEAD(deferred_sessions, lapse_guard_session) deferred; /* Ordered by `record_us`. */
     /* When `deferred` is checked next, or INT64_MAX. Closing a session does not postpone the check, so that a series
@@ -202,6 +208,7 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
 void guard_sessions_free(struct guard_sessions *sessions);
 
 struct session_terms {
+    const uint8_t *restored_id;      /* The ID of a predecessor's session (guard_handover.h), otherwise NULL. */
     int64_t token_until_ms;          /* The deadline of the session's token if it precedes the grant's, otherwise 0. */
     const struct grant_query *query; /* The query that admitted the session; the session keeps a copy. */
     const char *description;         /* The description for the audit log; the session keeps a copy. */
@@ -262,6 +269,11 @@ void guard_sessions_reset(struct guard_sessions *sessions);
 /* Reports the grants of all sessions, including unrecorded ones, so that the exposure of a closing guard lists no other
  * grants (E3). Does nothing if they are more than LIMIT_EXPOSURE_GRANTS. Call it at most once. */
 void guard_sessions_list_grants(struct guard_sessions *sessions);
+/* Adds each session to the unverified set that a command can cover without covering one of the listed grants, such as
+ * one whose presenter is not its subject. Open sessions stay open. Returns true if there is such a session. */
+bool guard_sessions_expose_uncovered(struct guard_sessions *sessions);
+/* Returns the reason for which a session is in the unverified set. */
+const char *session_failure(const struct lapse_guard_session *session);
 /* Dequeues the next pending callback. Returns its session and sets `*call`, or returns NULL if none is pending. */
 struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sessions, enum session_call *call);
 
@@ -269,6 +281,8 @@ struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sess
 
 /* Returns the group of `grant`, or NULL. */
 struct session_group *session_group_find(struct guard_sessions *sessions, struct grant_id grant);
+/* Returns the group of `grant`, and creates it if necessary. The deadline may be 0 if the group is only for a link. */
+struct session_group *session_group_get(struct guard_sessions *sessions, const struct session_grant *grant);
 void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
                          struct lapse_guard_session *session);
 /* Frees the group if it has no sessions, and no moved session still awaits its grant's final event. */
@@ -286,8 +300,9 @@ void session_links_drop(struct guard_sessions *sessions, struct lapse_guard_sess
 
 /* Returns the longest prefix of `text` that a node accepts, with at most `max` bytes. `text` may be NULL. */
 struct slice session_text(const char *text, size_t max, bool is_prose);
-/* Counts a new session in the share of its subject. Returns false if that share is used up. */
-bool session_share_acquire(struct guard_sessions *sessions, struct lapse_guard_session *session) LAPSE_MUST_USE;
+/* Counts a new session in the share of its subject. Returns false if that share is used up, unless `is_exempt` is set. */
+bool session_share_acquire(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                           bool is_exempt) LAPSE_MUST_USE;
 /* Removes the session from its share, if it has one. The session is unrecorded from now on. */
 void session_share_release(struct guard_sessions *sessions, struct lapse_guard_session *session);
 /* Makes a new session deferred until the local time `record_us`. */
@@ -300,6 +315,9 @@ int64_t session_reports_record_due(struct guard_sessions *sessions, int64_t now_
 void session_report_begin(struct guard_sessions *sessions, struct lapse_guard_session *session);
 void session_report_end(struct guard_sessions *sessions, struct lapse_guard_session *session,
                         const struct lapse_guard_session_result *end, struct slice failure, int64_t time_ms);
+/* Queues a predecessor's report. `previous` is the same session's preceding report, or NULL. */
+struct session_report *session_report_restore(struct guard_sessions *sessions, const struct handover_report *saved,
+                                              struct session_report *previous);
 /* Detaches the session's reports, so that they can outlive the session. */
 void session_report_unlink(struct lapse_guard_session *session);
 /* Returns the oldest report of the first subject in `round_robin`, which must exist, and marks it as in flight. */

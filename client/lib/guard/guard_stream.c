@@ -35,6 +35,8 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
         return;
     }
     stream->state = GUARD_STREAM_ADMITTED;
+    if (guard->handover.applied.epoch != epoch) /* The revisions of different epochs are not comparable. */
+        guard->handover.applied = (struct guard_position){0};
     if (registered->lease_ms != 0)
         guard->lease_ms = registered->lease_ms;
     guard->failed = false;

@@ -5,6 +5,8 @@
 #include "client/lib/client_thread.h"
 #include "client/lib/include/lapse_guard.h"
 
+struct handover_guard;
+
 /* Options that lapse_guard_options lacks. */
 struct guard_traits {
     bool is_confined;          /* The point's work cannot outlive its container. */
@@ -14,6 +16,8 @@ struct guard_traits {
     bool starts_sessions;     /* A session can follow a use even if the point registers with LAPSE_TERMINATION_NONE. */
     bool defers_registration; /* The guard stays in the state STARTING until guard_register is called. */
     bool never_adopts;        /* A scan terminates all sessions that it finds, so it needs no lifted locks. */
+    /* The state to inherit, or NULL (guard_handover.h). It requires `defers_registration`, and is copied. */
+    const struct handover_guard *predecessor;
 };
 
 /* A position in the cluster's history. The epoch 0 means that it is unknown. */

@@ -1,0 +1,11 @@
+/* The reasons of the exposures that a restart of the agent opens. Commands wait briefly for their resolution. The
+ * strings are a part of the replicated state, so they must not change. */
+#ifndef LAPSE_PROTO_COMMAND_EXPOSURE_REASONS_H
+#define LAPSE_PROTO_COMMAND_EXPOSURE_REASONS_H
+
+/* An instance has deregistered with open sessions. */
+#define EXPOSURE_REASON_STOPPED "the point stopped without verifying that all of its sessions were terminated"
+/* A session has an exposure of its own, because that of its instance would not match every command that covers it. */
+#define EXPOSURE_REASON_RESTARTING "the point is passing the session to its next process"
+
+#endif
