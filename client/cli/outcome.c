@@ -16,6 +16,7 @@
 #include "client/cli/supervision.h"
 #include "client/lib/api.h"
 #include "proto/api/error_outcome.h"
+#include "proto/command/exposure_reasons.h"
 
 #define POLL_INTERVAL_MS 50
 /* How long to wait for a restarted enforcement point to scan for the sessions that its previous process has left. */
@@ -69,10 +70,29 @@ static bool may_be_resolved(const struct lapse_barrier_view *view)
     return is_pending(view);
 }
 
+static bool is_passed_session(const struct lapse_exposure *exposure)
+{
+    return strcmp(exposure->reason, EXPOSURE_REASON_RESTARTING) == 0;
+}
+
+/* Returns true if each exposure may stem from an agent that was restarting at the time of the command. The cluster
+ * records neither the difference from a stop nor the lease of an absent point, so the default lease applies. */
+static bool may_be_restarting(const struct lapse_barrier_view *view)
+{
+    for (size_t i = 0; i < view->n_exposures; i++) {
+        const struct lapse_exposure *exposure = &view->exposures[i];
+        const bool has_stopped = exposure->confined && strcmp(exposure->reason, EXPOSURE_REASON_STOPPED) == 0;
+        if (!(has_stopped || is_passed_session(exposure)) ||
+            exposure->since_ms + LIMIT_LEASE_MS_DEFAULT < view->barrier.time_ms)
+            return false;
+    }
+    return view->n_exposures > 0;
+}
+
 static bool has_only_absent_points(const struct lapse_barrier_view *view)
 {
     for (size_t i = 0; i < view->n_exposures; i++)
-        if (view->exposures[i].kind != LAPSE_EXPOSURE_ABSENT)
+        if (view->exposures[i].kind != LAPSE_EXPOSURE_ABSENT && !is_passed_session(&view->exposures[i]))
             return false;
     return view->n_exposures > 0;
 }
@@ -141,6 +161,7 @@ static void poll_until(struct cli_outcome *outcome, int64_t deadline_ms,
 static void await_resolution(struct cli_outcome *outcome)
 {
     poll_until(outcome, outcome->deadline_ms, outcome->waits ? may_be_resolved : is_pending);
+    poll_until(outcome, min_i64(outcome->deadline_ms, clock_boot_ms() + LIMIT_LEASE_MS_DEFAULT), may_be_restarting);
     if (!outcome->waits && have_points_restarted(outcome->cli, &outcome->view))
         poll_until(outcome, min_i64(outcome->deadline_ms, clock_boot_ms() + RESTART_SCAN_MS), has_only_absent_points);
 }
