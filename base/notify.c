@@ -21,6 +21,27 @@ uint64_t notify_watchdog_interval_us(void)
     return sd_watchdog_enabled(0, &limit_us) > 0 ? limit_us / 2 : 0;
 }
 
+#define DESCRIPTORS_PER_MESSAGE 250 /* The kernel's limit is 253. */
+#define BARRIER_TIMEOUT_US 5000000
+
+bool notify_store_descriptors(const int *fds, size_t n)
+{
+    for (size_t i = 0; i < n; i += DESCRIPTORS_PER_MESSAGE) {
+        const size_t count = n - i < DESCRIPTORS_PER_MESSAGE ? n - i : DESCRIPTORS_PER_MESSAGE;
+        if (sd_pid_notify_with_fds(0, 0, "FDSTORE=1\nFDNAME=handover\nFDPOLL=0", fds + i, (unsigned)count) <= 0)
+            return false;
+    }
+    return sd_notify_barrier(0, BARRIER_TIMEOUT_US) > 0;
+}
+
+int notify_take_descriptors(void)
+{
+    const int n = sd_listen_fds(1);
+    if (n > 0 && sd_notify(0, "FDSTOREREMOVE=1\nFDNAME=handover") > 0)
+        (void)sd_notify_barrier(0, BARRIER_TIMEOUT_US);
+    return n > 0 ? n : 0;
+}
+
 /* A failure is ignored: systemd's own timeouts then apply. */
 static void send_state(const char *state)
 {
@@ -38,6 +59,17 @@ lapse_result notify_check_support(struct lapse_error *error)
 }
 
 uint64_t notify_watchdog_interval_us(void)
+{
+    return 0;
+}
+
+bool notify_store_descriptors(const int *fds, size_t n)
+{
+    (void)fds, (void)n;
+    return false;
+}
+
+int notify_take_descriptors(void)
 {
     return 0;
 }

@@ -2,6 +2,8 @@
 #ifndef LAPSE_BASE_NOTIFY_H
 #define LAPSE_BASE_NOTIFY_H
 
+#include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "base/result.h"
@@ -9,6 +11,13 @@
 /* Returns FAILED_PRECONDITION if systemd expects notifications and this build cannot send them (-Dsystemd=disabled).
  * A service calls this first, because systemd would otherwise kill it after the start timeout. */
 lapse_result notify_check_support(struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Stores descriptors at systemd for the service's next process. Returns false if they could not be sent. */
+bool notify_store_descriptors(const int *fds, size_t n);
+/* Returns the number of descriptors that systemd has passed, from NOTIFY_FIRST_DESCRIPTOR on, and removes them from its
+ * store. It changes the environment, so no other thread may be running. */
+int notify_take_descriptors(void);
+#define NOTIFY_FIRST_DESCRIPTOR 3
 
 /* Sets the line that `systemctl status` shows. */
 void notify_status(const char *format, ...) __attribute__((format(printf, 1, 2)));

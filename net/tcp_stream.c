@@ -7,6 +7,7 @@
  */
 #include "net/tcp_stream.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -439,6 +440,31 @@ lapse_result tcp_listen(uv_loop_t *loop, const char *address, const struct tcp_o
     if (result != 0) {
         tcp_listener_close(created);
         return lapse_fail(error, LAPSE_UNAVAILABLE, "can't listen on %s: %s", address, uv_strerror(result));
+    }
+    *listener = created;
+    return lapse_ok();
+}
+
+lapse_result tcp_listen_on(uv_loop_t *loop, int fd, tcp_accept_cb accept, void *arg, struct tcp_listener **listener,
+                           struct lapse_error *error)
+{
+    const bool is_unix = uv_guess_handle(fd) == UV_NAMED_PIPE;
+    const int own = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (own < 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot use the socket: %s", strerror(errno));
+    struct tcp_listener *created = mem_calloc(1, sizeof *created);
+    created->accept = accept;
+    created->arg = arg;
+    init_socket(loop, &created->io, is_unix);
+    created->io.handle.data = created;
+    int result = is_unix ? uv_pipe_open(&created->io.pipe, own) : uv_tcp_open(&created->io.tcp, own);
+    if (result != 0)
+        (void)close(own);
+    else
+        result = uv_listen(&created->io.stream, LISTEN_BACKLOG, on_connection);
+    if (result != 0) {
+        tcp_listener_close(created);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot use the socket: %s", uv_strerror(result));
     }
     *listener = created;
     return lapse_ok();

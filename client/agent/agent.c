@@ -10,45 +10,13 @@
 #include "base/check.h"
 #include "base/descriptors.h"
 #include "base/log_queue.h"
+#include "client/agent/agent_internal.h"
 #include "client/agent/connections/stop_proof.h"
-#include "client/agent/http/ext_authz.h"
-#include "client/agent/http/http.h"
-#include "client/agent/limits.h"
-#include "client/agent/sessions/local.h"
 #include "client/agent/sessions/pam_services.h"
 #include "client/point/file_owner.h"
 #include "client/point/location.h"
 #include "client/point/private_directory.h"
-#include "client/point/point.h"
 #include "client/point/limits.h"
-
-struct agent {
-    struct enforcement_point point;
-    const char *file;
-    struct agent_config *config;
-    struct agent_decider *decider;
-    struct worker_pool *pool; /* Runs decisions that wait for the cluster. */
-    struct agent_http *http;
-    struct ext_authz *ext_authz;
-    /* Owned here until `connections` takes it over. NULL if connections are not closed. */
-    struct privileged_helper *helper;
-    /* At most one of `local`, `connections` and `programs` is set. Other threads may read them before they are set. */
-    _Atomic(struct agent_local *) local;
-    _Atomic(struct connections *) connections;
-    _Atomic(struct programs *) programs;
-    _Atomic(bool) is_scan_requested;
-    /* The directory for programs or connections, below point.state-directory; "" if there is none. */
-    char directory[AGENT_PATH_SIZE + sizeof "/connections"];
-    /* The locks on point.state-directory and on the directory for connections, or -1. The agent holds them until its
-     * process exits. An agent of release 0.7.0 takes only the second lock. */
-    int state_lock, directory_lock;
-    /* The network namespace and the ports, which are a part of the location of connections. */
-    char ports_detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
-    /* No connection that this agent or a predecessor has admitted is open. It is valid at the start and at the exit. */
-    bool are_connections_closed;
-    bool stopping;
-    bool helper_died; /* The agent can no longer close connections, although it registered as able to. */
-};
 
 /* --- Callbacks of the point --------------------------------------------------------------------------------------- */
 
@@ -114,11 +82,20 @@ static lapse_result reload_config(struct enforcement_point *point, struct buf *c
 static void on_stop(struct enforcement_point *point, int signal)
 {
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    if (agent->restart.state == RESTART_PAUSING) {
+        (void)raise(signal); /* The signal is blocked by now, so the next process receives it. */
+        return;
+    }
     if (agent->stopping)
         _exit(128 + signal);
     agent->stopping = true;
     log_info("stopping");
     uv_stop(&point->loop);
+}
+
+static void on_restart(struct enforcement_point *point)
+{
+    restart_request(CONTAINER_OF(point, struct agent, point));
 }
 
 /* Exits when another agent has taken over the ID, so that the service manager notices and proxies stop receiving
@@ -127,6 +104,9 @@ static void on_tick(struct enforcement_point *point)
 {
     struct agent *agent = CONTAINER_OF(point, struct agent, point);
     programs_tick(agent->programs);
+    if (agent->restart.state == RESTART_PAUSING)
+        return;
+    restart_log_result(agent);
     start_scan(agent);
     agent->helper_died = agent->connections != NULL && !connections_can_close(agent->connections);
     if (agent->helper_died || (point->is_fenced && agent->local == NULL && agent->programs == NULL))
@@ -173,7 +153,8 @@ static lapse_result claim_state_directory(struct agent *agent, struct lapse_erro
                           "point.state-directory: root cannot use %s with local.listen, because it belongs to another "
                           "user; run the agent as that user, or use another directory",
                           path);
-    lapse_result result = private_directory_lock(path, "agent", &agent->state_lock, error);
+    lapse_result result =
+        agent->state_lock >= 0 ? lapse_ok() : private_directory_lock(path, "agent", &agent->state_lock, error);
     return lapse_is_ok(result) ? file_owner_adopt(path, error) : result;
 }
 
@@ -193,7 +174,9 @@ static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCA
         return lapse_ok();
     }
     name_directory(agent, "connections");
-    lapse_result result = private_directory_lock(agent->directory, "agent", &agent->directory_lock, error);
+    lapse_result result = agent->directory_lock >= 0
+                              ? lapse_ok()
+                              : private_directory_lock(agent->directory, "agent", &agent->directory_lock, error);
     if (!lapse_is_ok(result))
         return result;
     (void)snprintf(detail, sizeof agent->ports_detail, "net:%" PRIu64, point_namespace("net"));
@@ -233,6 +216,19 @@ static enum lapse_supervised_unit find_supervised_unit(const struct agent *agent
     return agent_config_has_programs(agent->config) ? LAPSE_UNIT_REGISTERED_SESSION : LAPSE_UNIT_LOGIN_PROCESSES;
 }
 
+/* Returns -1 unless a predecessor has passed a listener with the configured address. */
+static int inherit_metrics_listener(struct agent *agent)
+{
+    if (agent->inherited == NULL)
+        return -1;
+    const struct handover_table *table = &agent->inherited->table;
+    const int fd = handover_take_descriptor(agent->inherited, table->metrics_listener);
+    if (fd < 0 || slice_equal(table->metrics_address, slice_str(agent->config->point.metrics)))
+        return fd;
+    (void)close(fd);
+    return -1;
+}
+
 static lapse_result start_point(struct agent *agent, bool accept_new_history, struct lapse_error *error)
 {
     const struct agent_config *config = agent->config;
@@ -256,6 +252,8 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
         .is_confined = true,
         .starts_sessions = config->local[0] != '\0',
         .adopts_sessions = config->local[0] != '\0',
+        .predecessor = agent->inherited == NULL ? NULL : &agent->inherited->table.guard,
+        .metrics_listener = inherit_metrics_listener(agent),
         .supervised_unit = find_supervised_unit(agent),
         .guard =
             {
@@ -274,6 +272,7 @@ static lapse_result start_point(struct agent *agent, bool accept_new_history, st
                                 .on_warn_session = has_terminals ? agent_local_on_warn_session : NULL},
                       .reload = reload_config,
                       .stop = on_stop,
+                      .restart = on_restart,
                       .tick = on_tick,
                       .tick_ms = 500,
                       .find_problems = find_problems,
@@ -289,9 +288,12 @@ static lapse_result open_connections(struct agent *agent, struct lapse_error *er
         return lapse_ok();
     struct connections *connections = NULL;
     lapse_result result = connections_open(helper, &agent->config->connections, agent->directory,
-                                           agent->are_connections_closed, agent->point.guard, &connections, error);
+                                           agent->are_connections_closed || agent->inherited != NULL,
+                                           agent->point.guard, &connections, error);
     agent->connections = connections;
     agent_decider_set_connections(agent->decider, connections);
+    if (lapse_is_ok(result) && agent->inherited != NULL)
+        result = connections_restore(connections, agent->inherited, error);
     return result;
 }
 
@@ -304,6 +306,8 @@ static lapse_result open_programs(struct agent *agent, struct lapse_error *error
         programs_open(agent->directory, agent->config->record_after_ms, agent->point.guard, &programs, error);
     agent->programs = programs;
     agent_decider_set_programs(agent->decider, programs);
+    if (lapse_is_ok(result) && agent->inherited != NULL)
+        programs_restore(programs, agent->inherited);
     return result;
 }
 
@@ -311,9 +315,14 @@ static lapse_result start_listeners(struct agent *agent, struct lapse_error *err
 {
     const struct agent_config *config = agent->config;
     struct agent_decider *decider = agent->decider;
-    const struct agent_http_options http = {
-        .address = config->http, .config = config, .decider = decider, .pool = agent->pool, .point = &agent->point};
-    const struct agent_local_options local = {.config = config, .decider = decider, .pool = agent->pool};
+    const struct agent_http_options http = {.address = config->http,
+                                            .config = config,
+                                            .decider = decider,
+                                            .pool = agent->pool,
+                                            .point = &agent->point,
+                                            .inherited = agent->inherited};
+    const struct agent_local_options local = {
+        .config = config, .decider = decider, .pool = agent->pool, .inherited = agent->inherited};
     lapse_result result = lapse_ok();
     if (config->http[0] != '\0') {
         result = agent_http_start(&http, &agent->http, error);
@@ -330,7 +339,7 @@ static lapse_result start_listeners(struct agent *agent, struct lapse_error *err
     }
     if (lapse_is_ok(result) && config->ext_authz[0] != '\0') {
         result = ext_authz_start(&agent->point, config->ext_authz, &config->ext_authz_callers, &config->proxy, decider,
-                                 agent->pool, &agent->ext_authz, error);
+                                 agent->pool, agent->inherited, &agent->ext_authz, error);
         if (lapse_is_ok(result))
             log_info("listening for ext_authz", LOG_STR("address", config->ext_authz),
                      LOG_U64("port", ext_authz_port(agent->ext_authz)));
@@ -346,6 +355,19 @@ static void write_stop_proof(const struct agent *agent)
 {
     if (agent->directory_lock >= 0 && agent->are_connections_closed)
         stop_proof_write(agent->directory, agent->ports_detail);
+}
+
+/* Resets all connections on the ports, because no process would supervise the inherited ones after a failed start. */
+static void reset_inherited_connections(struct agent *agent)
+{
+    struct connections *connections = NULL;
+    struct privileged_helper *helper = agent->helper;
+    agent->helper = NULL;
+    if (lapse_is_ok(connections_open(helper, &agent->config->connections, "", false, NULL, &connections, NULL))) {
+        connections_start(connections);
+        (void)connections_stop(connections);
+    }
+    connections_free(connections);
 }
 
 /* Stops the listeners, then waiting checks, then connections. The point stops last, so that its deregistration covers
@@ -426,7 +448,8 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     struct agent agent = {.file = file, .config = config, .state_lock = -1, .directory_lock = -1};
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
-    (void)umask(0117); /* Sockets are accessible to their owner and group only. */
+    restart_mask_signals(SIG_BLOCK); /* A signal without a handler would kill a process that has inherited sessions. */
+    (void)umask(0117);               /* Sockets are accessible to their owner and group only. */
     /* Each connection, local session and terminating process needs a descriptor, and a shell allows only 1,024. */
     (void)descriptors_raise_limit(LIMIT_AGENT_DESCRIPTORS);
     /* Fork before any thread starts and before any external input is read. Without the capability the agent still runs,
@@ -436,6 +459,9 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     const bool has_helper_failed = ports->n > 0 && !lapse_is_ok(helper_start(ports, &agent.helper, &helper_error));
     /* Capabilities belong to a thread, so drop this one before the log's thread can inherit it. */
     lapse_result result = helper_drop_capability(error);
+    restart_receive(&agent);
+    if (agent.inherited != NULL && accept_new_history) /* The predecessor's position may belong to another history. */
+        agent.inherited->table.guard.epoch = 0;
     if (lapse_is_ok(result))
         result = claim_state_directory(&agent, error);
     log_queue_start();
@@ -449,6 +475,9 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
     if (lapse_is_ok(result))
         result = start_point(&agent, accept_new_history, error);
     if (!lapse_is_ok(result)) {
+        if (agent.inherited != NULL && agent.helper != NULL)
+            reset_inherited_connections(&agent);
+        handover_free(agent.inherited);
         helper_stop(agent.helper);
         write_stop_proof(&agent);
         return result;
@@ -460,11 +489,14 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
         result = open_programs(&agent, error);
     if (lapse_is_ok(result))
         result = start_listeners(&agent, error);
+    restart_open(&agent);
     if (lapse_is_ok(result)) {
         connections_start(agent.connections);
         start_scan(&agent);
+        restart_mask_signals(SIG_UNBLOCK);
         result = point_serve(&agent.point, error);
     }
+    restart_close(&agent);
     stop_agent(&agent);
     write_stop_proof(&agent);
     if (agent.helper_died)

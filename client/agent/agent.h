@@ -16,13 +16,18 @@
 #ifndef LAPSE_CLIENT_AGENT_AGENT_H
 #define LAPSE_CLIENT_AGENT_AGENT_H
 
+#include <stdio.h>
+
 #include "client/agent/config/config.h"
 
-/* Runs until SIGTERM or SIGINT. SIGHUP reloads the maps from `file`. Logs to standard error and notifies systemd. Takes
+/* Runs until SIGTERM or SIGINT. SIGHUP reloads the maps from `file`, and SIGUSR2 replaces the process (restart.c). Logs to standard error and notifies systemd. Takes
  * over `config`, which was loaded from `file`. With `accept_new_history`, the saved audit log head is set aside. On
  * failure, `error` explains why the agent could not start. */
 lapse_result agent_run(const char *file, struct agent_config *config, bool accept_new_history,
                        struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Prints the key that a restarting agent compares with its own (handover/successor.h). It may fork. */
+void agent_print_key(const struct agent_config *config, FILE *out);
 
 /* Checks for configurations that let a user bypass this enforcement point. Calls `each` with the location, the problem
  * and its fix. Returns the number of faults. Findings that may be intentional are reported but not counted. */

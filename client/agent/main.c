@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/crash.h"
 #include "client/agent/agent.h"
+#include "client/agent/handover/successor.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/cli/point_check.h"
@@ -30,7 +31,9 @@ static int cmd_agent(struct cli *cli)
     lapse_result result = agent_config_load(file, config, &error);
     if (lapse_is_ok(result))
         result = point_config_check(&config->point, &error);
-    if (lapse_is_ok(result) && cli_given(cli, "check-config"))
+    if (lapse_is_ok(result) && cli_given(cli, "check-config") && successor_is_check())
+        agent_print_key(config, cli->out);
+    else if (lapse_is_ok(result) && cli_given(cli, "check-config"))
         code = check_finish(cli, 0, CHECK_SETTINGS_OK);
     else if (lapse_is_ok(result) && cli_given(cli, "check"))
         code = check_finish(cli, agent_check(config, check_print_fault, cli), CHECK_SETTINGS_OK);

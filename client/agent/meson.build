@@ -3,6 +3,9 @@ agent_deps = [point_dep, authzen_dep, json_dep, seccomp_dep]
 agent_lib = static_library('lapse-agent',
   files(
     'agent.c',
+    'restart.c',
+    'handover/handover.c',
+    'handover/successor.c',
     'config/callers.c',
     'config/config.c',
     'config/proxy.c',

@@ -117,9 +117,12 @@ static bool is_ready(void *point, char line[METRICS_READINESS_SIZE])
     return point_is_ready(point, line);
 }
 
-lapse_result point_metrics_start(struct enforcement_point *point, struct lapse_error *error)
+lapse_result point_metrics_start(struct enforcement_point *point, int listener, struct lapse_error *error)
 {
-    point->metrics =
-        (struct metrics_port){.config = point->config, .render = render_metrics, .is_ready = is_ready, .arg = point};
+    point->metrics = (struct metrics_port){.config = point->config,
+                                           .render = render_metrics,
+                                           .is_ready = is_ready,
+                                           .arg = point,
+                                           .inherited_listener = listener};
     return metrics_port_start(&point->metrics, error);
 }

@@ -61,10 +61,10 @@ static enum MHD_Result may_connect(void *arg, const struct sockaddr *address, so
 lapse_result metrics_port_start(struct metrics_port *port, struct lapse_error *error)
 {
     const char *address = port->config->metrics;
-    int fd = -1;
+    int fd = port->inherited_listener;
     if (*address == '\0')
         return lapse_ok();
-    lapse_result result = listen_open(address, &fd, error);
+    lapse_result result = fd > 0 ? lapse_ok() : listen_open(address, &fd, error);
     if (!lapse_is_ok(result))
         return result;
     port->port = listen_port(fd);
@@ -82,6 +82,11 @@ lapse_result metrics_port_start(struct metrics_port *port, struct lapse_error *e
     }
     log_info("listening for metrics", LOG_STR("address", address), LOG_U64("port", port->port));
     return lapse_ok();
+}
+
+int metrics_port_release(struct metrics_port *port)
+{
+    return port->http.daemon == NULL ? -1 : MHD_quiesce_daemon(port->http.daemon);
 }
 
 void metrics_port_stop(struct metrics_port *port)

@@ -18,13 +18,16 @@ struct metrics_port {
     lapse_result (*render)(void *arg, struct buf *out);
     bool (*is_ready)(void *arg, char line[METRICS_READINESS_SIZE]);
     void *arg;
+    int inherited_listener; /* A predecessor's socket, which the port takes over. It opens its own unless this is positive. */
     struct http1_server http; /* Its daemon is NULL if the port is disabled. */
     uint16_t port;            /* 0 for a Unix socket. */
 };
 
-/* Starts listening. Set the first four members beforehand. Does nothing if no address is configured. Fails with
+/* Starts listening. Set the first five members beforehand. Does nothing if no address is configured. Fails with
  * UNAVAILABLE. */
 lapse_result metrics_port_start(struct metrics_port *port, struct lapse_error *error) LAPSE_MUST_USE;
+/* Stops accepting connections, and returns the listening socket for a successor, or -1 if the port is disabled. */
+int metrics_port_release(struct metrics_port *port);
 /* Stops listening. Accepts a port that was never started. */
 void metrics_port_stop(struct metrics_port *port);
 

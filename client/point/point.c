@@ -168,6 +168,10 @@ static void on_signal(uv_signal_t *handle, int signal)
         (void)read_certificate(point, false);
         return;
     }
+    if (signal == SIGUSR2) {
+        point->callbacks.restart(point);
+        return;
+    }
     notify_stopping();
     point->is_stopping = true;
     point->callbacks.stop(point, signal);
@@ -262,7 +266,7 @@ static void on_timer(uv_timer_t *timer)
 lapse_result point_begin(struct enforcement_point *point, const struct point_options *options,
                          struct lapse_error *error)
 {
-    static const int signals[] = {SIGTERM, SIGINT, SIGHUP};
+    static const int signals[] = {SIGTERM, SIGINT, SIGHUP, SIGUSR2};
     const struct point_config *config = options->config;
     const struct tls_files files = get_certificate_files(config);
     const struct guard_traits traits = {.is_confined = options->is_confined,
@@ -270,6 +274,7 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
                                         .lists_each_session = options->lists_each_session,
                                         .starts_sessions = options->starts_sessions,
                                         .never_adopts = !options->adopts_sessions,
+                                        .predecessor = options->predecessor,
                                         .defers_registration = true};
     *point = (struct enforcement_point){.config = config,
                                         .callbacks = options->callbacks,
@@ -281,7 +286,8 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
     /* Handle signals first, so that a point that is stopped during startup also deregisters. */
     for (size_t i = 0; i < ARRAY_LEN(signals); i++) {
         CHECK(uv_signal_init(&point->loop, &point->signals[i]) == 0);
-        CHECK(uv_signal_start(&point->signals[i], on_signal, signals[i]) == 0);
+        if (signals[i] != SIGUSR2 || point->callbacks.restart != NULL)
+            CHECK(uv_signal_start(&point->signals[i], on_signal, signals[i]) == 0);
         point->signals[i].data = point;
     }
     CHECK(uv_timer_init(&point->loop, &point->timer) == 0);
@@ -303,7 +309,7 @@ lapse_result point_begin(struct enforcement_point *point, const struct point_opt
         result = open_guard(point, options->guard, traits, error);
     if (lapse_is_ok(result)) {
         record_progress(point);
-        result = point_metrics_start(point, error);
+        result = point_metrics_start(point, options->metrics_listener, error);
     }
     if (!lapse_is_ok(result))
         point_end(point);

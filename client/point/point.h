@@ -23,6 +23,7 @@
 #include "net/tls/tls_watch.h"
 
 struct enforcement_point;
+struct handover_guard;
 
 /* Program-specific behavior. */
 struct point_callbacks {
@@ -38,6 +39,8 @@ struct point_callbacks {
     void (*renewed)(struct enforcement_point *point);
     /* Called on every SIGTERM or SIGINT. */
     void (*stop)(struct enforcement_point *point, int signal);
+    /* Called on SIGUSR2. If it is NULL, that signal has no handler. */
+    void (*restart)(struct enforcement_point *point);
     void (*tick)(struct enforcement_point *point);
     uint32_t tick_ms;
     /* Adds the state of each resource. It is called when point_serve starts and after each tick, and must not wait for
@@ -56,6 +59,8 @@ struct point_options {
     enum lapse_supervised_unit supervised_unit; /* What the point terminates; 0 if it only checks access. */
     bool lists_each_session, starts_sessions;   /* As in struct guard_traits. */
     bool adopts_sessions; /* The point's scan lets the valid sessions of an earlier process continue. */
+    const struct handover_guard *predecessor; /* As in struct guard_traits. */
+    int metrics_listener;                     /* As `inherited_listener` in struct metrics_port. */
     /* The guard's scope, address, locations and session options. Its `max_work_ms` applies if the configuration does
      * not set point.max-work-ms. The other options come from `config`. */
     struct lapse_guard_options guard;
@@ -83,7 +88,7 @@ struct enforcement_point {
     int64_t single_node_log_ms; /* Boot time at which to warn that only one node is reachable, or 0. */
     _Atomic(bool) is_stopping;
     uv_loop_t loop;
-    uv_signal_t signals[3];
+    uv_signal_t signals[4];
     uv_timer_t timer;
     struct client_deferred guard_progress; /* Runs on the guard's thread after each tick, for /healthz. */
     int64_t starting_log_ms;               /* Boot time at which to log why the guard is still starting. */
@@ -106,7 +111,8 @@ void point_end(struct enforcement_point *point);
 bool point_is_ready(struct enforcement_point *point, char line[METRICS_READINESS_SIZE]);
 
 /* Starts the metrics port. point_begin calls this. */
-lapse_result point_metrics_start(struct enforcement_point *point, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result point_metrics_start(struct enforcement_point *point, int listener,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns the options for connecting to the cluster. They point into `config`. */
 struct lapse_client_options point_client_options(const struct point_config *config);

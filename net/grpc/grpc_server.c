@@ -309,6 +309,13 @@ struct grpc_connection *grpc_serve(uv_loop_t *loop, struct stream *stream, const
     return connection;
 }
 
+void grpc_connection_announce_shutdown(struct grpc_connection *connection)
+{
+    struct h2 *h2 = &connection->h2;
+    if (h2->state == H2_OPEN && nghttp2_submit_shutdown_notice(h2->session) == 0)
+        h2_wake(h2);
+}
+
 void grpc_connection_shutdown(struct grpc_connection *connection, uint32_t grace_ms)
 {
     struct h2 *h2 = &connection->h2;

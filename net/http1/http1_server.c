@@ -20,6 +20,8 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **l
                           enum MHD_ConnectionNotificationCode code)
 {
     struct http1_server *server = arg;
+    if (server->on_connection != NULL)
+        server->on_connection(server->arg, connection, code != MHD_CONNECTION_NOTIFY_CLOSED);
     if (code == MHD_CONNECTION_NOTIFY_CLOSED) {
         connection_limiter_remove(&server->limiter, *limited);
         server->has_closed_connection = true;
@@ -30,9 +32,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **l
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
     current_server = server;
     thread_set_name(server->thread);
-    *limited = connection_limiter_add(
-        &server->limiter, MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
-        client != NULL ? client : &unnamed);
+    *limited = connection_limiter_add(&server->limiter, http1_socket(connection), client != NULL ? client : &unnamed);
     if (server->has_acceptor)
         CHECK(sem_post(&server->adopted) == 0);
 }
@@ -51,20 +51,21 @@ static void adopt_connection(void *arg, int socket, const struct sockaddr_storag
     (void)sem_clockwait(&server->adopted, CLOCK_MONOTONIC, &deadline);
 }
 
-static void wake_epoll_thread(const struct http1_server *server)
+void http1_wake(const struct http1_server *server)
 {
     CHECK(eventfd_write(server->wake_fd, 1) == 0);
 }
 
-/* Waits for a socket, a connection's timeout or wake_epoll_thread. libmicrohttpd 0.9.75 must not do the waiting. It
+/* Waits for a socket, a connection's timeout or http1_wake. libmicrohttpd 0.9.75 must not do the waiting. It
  * reads 128 events at a time, and after a full batch it waits for more before it handles them. Without a thread of its
- * own, it also keeps waiting after MHD_resume_connection. */
-static void wait_for_work(const struct http1_server *server, int epoll_fd)
+ * own, it also keeps waiting after MHD_resume_connection. `epoll_fd` is -1 while the server is paused. */
+static void wait_for_work(const struct http1_server *server, int epoll_fd, int timeout_ms)
 {
     struct pollfd files[] = {{.fd = epoll_fd, .events = POLLIN}, {.fd = server->wake_fd, .events = POLLIN}};
     MHD_UNSIGNED_LONG_LONG due_ms;
     eventfd_t count;
-    const int timeout_ms = MHD_get_timeout(server->daemon, &due_ms) == MHD_YES ? (int)min_u64(due_ms, INT_MAX) : -1;
+    if (epoll_fd >= 0 && MHD_get_timeout(server->daemon, &due_ms) == MHD_YES)
+        timeout_ms = (int)min_u64(due_ms, timeout_ms < 0 ? INT_MAX : (uint64_t)timeout_ms);
     if (timeout_ms != 0 && poll(files, ARRAY_LEN(files), timeout_ms) > 0 && files[1].revents != 0)
         CHECK(eventfd_read(server->wake_fd, &count) == 0);
 }
@@ -75,10 +76,16 @@ static void *run_epoll_thread(void *arg)
     const int epoll_fd = MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
     thread_set_name(server->thread);
     while (!atomic_load(&server->is_stopping)) {
+        bool is_paused = false;
+        const int timeout_ms = server->on_turn == NULL ? -1 : server->on_turn(server->arg, &is_paused);
+        if (is_paused) {
+            wait_for_work(server, -1, timeout_ms);
+            continue;
+        }
         /* A daemon that was out of connections or descriptors polls its listener again only in the run after a
          * close. */
         if (!server->has_closed_connection)
-            wait_for_work(server, epoll_fd);
+            wait_for_work(server, epoll_fd, timeout_ms);
         server->has_closed_connection = false;
         (void)MHD_run(server->daemon);
     }
@@ -100,6 +107,9 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
     server->has_closed_connection = false;
     atomic_init(&server->is_stopping, false);
     server->thread = options->thread;
+    server->on_connection = options->on_connection;
+    server->on_turn = options->on_turn;
+    server->arg = options->arg;
     server->acceptor = NULL;
     server->has_acceptor = options->proxy_protocol != NULL;
     if (server->has_acceptor) {
@@ -128,14 +138,19 @@ failed:
     return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot start the HTTP server on port %u", port);
 }
 
+void http1_stop_thread(struct http1_server *server)
+{
+    if (atomic_exchange(&server->is_stopping, true))
+        return;
+    http1_wake(server);
+    CHECK(pthread_join(server->epoll_thread, NULL) == 0);
+}
+
 void http1_stop(struct http1_server *server)
 {
     proxy_acceptor_stop(server->acceptor);
-    atomic_store(&server->is_stopping, true);
-    if (server->uses_epoll) {
-        wake_epoll_thread(server);
-        CHECK(pthread_join(server->epoll_thread, NULL) == 0);
-    }
+    if (server->uses_epoll)
+        http1_stop_thread(server);
     MHD_stop_daemon(server->daemon);
     if (server->uses_epoll)
         (void)close(server->wake_fd);
@@ -147,7 +162,7 @@ void http1_resume(struct http1_server *server, struct MHD_Connection *connection
 {
     MHD_resume_connection(connection);
     if (server->uses_epoll)
-        wake_epoll_thread(server);
+        http1_wake(server);
 }
 
 struct http1_server *http1_current(void)
@@ -158,6 +173,11 @@ struct http1_server *http1_current(void)
 struct limited_connection *http1_limited_connection(struct MHD_Connection *connection)
 {
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+}
+
+int http1_socket(struct MHD_Connection *connection)
+{
+    return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
 const char *http1_header(struct MHD_Connection *connection, const char *name)

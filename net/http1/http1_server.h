@@ -19,6 +19,11 @@ struct http1_options {
     MHD_AccessHandlerCallback on_request;
     MHD_RequestCompletedCallback on_completed;
     MHD_AcceptPolicyCallback may_connect;
+    /* Reports that a connection was opened or closed. May be NULL. */
+    void (*on_connection)(void *arg, struct MHD_Connection *connection, bool is_open);
+    /* With `uses_epoll`, runs on the server's thread before each wait. Returns the longest wait in milliseconds, or -1
+     * for no limit. If it sets `*is_paused`, no socket is served until its next call. May be NULL. */
+    int (*on_turn)(void *arg, bool *is_paused);
     void *arg;
     uint32_t connections, working; /* Concurrency limits; see connection_limiter_init. */
     unsigned idle_s;               /* Timeout of an idle connection. */
@@ -36,6 +41,9 @@ struct http1_server {
     struct connection_limiter limiter;
     struct MHD_Daemon *daemon;
     const char *thread;
+    void (*on_connection)(void *arg, struct MHD_Connection *connection, bool is_open);
+    int (*on_turn)(void *arg, bool *is_paused);
+    void *arg;
     struct proxy_acceptor *acceptor; /* NULL without the PROXY protocol. */
     bool has_acceptor;               /* Set before any thread starts. */
     sem_t adopted;                   /* Posted when the server's thread has taken a connection from the acceptor. */
@@ -50,6 +58,10 @@ struct http1_server {
  * afterwards. Returns UNAVAILABLE on failure. */
 lapse_result http1_start(struct http1_server *server, int fd, const struct http1_options *options,
                          struct lapse_error *error) LAPSE_MUST_USE;
+/* Makes a server with `uses_epoll` call `on_turn`. Any thread may call it until http1_stop begins. */
+void http1_wake(const struct http1_server *server);
+/* Joins the thread of a server with `uses_epoll`, and closes nothing. Further calls have no effect. */
+void http1_stop_thread(struct http1_server *server);
 /* Stops the server's threads and closes its connections. */
 void http1_stop(struct http1_server *server);
 /* Resumes a suspended connection and wakes the server's thread. A server with `uses_epoll` must use it instead of
@@ -60,6 +72,7 @@ struct http1_server *http1_current(void);
 
 /* Returns the connection's entry in the server's list of clients. */
 struct limited_connection *http1_limited_connection(struct MHD_Connection *connection);
+int http1_socket(struct MHD_Connection *connection);
 /* Returns the value of a request header, or NULL if it is absent. */
 const char *http1_header(struct MHD_Connection *connection, const char *name);
 bool http1_announces_body(struct MHD_Connection *connection);

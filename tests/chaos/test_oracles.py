@@ -127,7 +127,7 @@ class AtTheResource(Planted):
 
     def test_a_crash_is_reported(self):
         point = deployment.agents[1]
-        os.kill(point.process.pid, signal.SIGUSR2)
+        os.kill(point.process.pid, signal.SIGUSR1)
         point.process.wait()
         with self.assertRaises(Aborted):
             run.join([])

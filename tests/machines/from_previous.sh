@@ -34,6 +34,17 @@ responds() { [ "$(curl --silent --output /dev/null --write-out '%{http_code}' "$
 sql() { (cd / && runuser -u postgres -- psql -Atc "$1"); }
 has_sessions() { [ "$(sql "SELECT count(*) FROM pg_stat_activity WHERE usename = '$1' AND wait_event = 'PgSleep'")" = "$2" ]; }
 
+# Sets $grant, and opens a connection to the web server under it as descriptor 9.
+open_connection() {
+  grant=$(eventually lapse request --resource web/reports/q1 --action read --duration 15m --reason test --output id --profile dev1)
+  lapse approve "$grant"
+  eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
+  exec 9<>/dev/tcp/127.0.0.1/8080
+  printf 'GET /reports/q1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic %s\r\n\r\n' "$(printf dev1:secret | base64)" >&9
+  head -n 1 <&9 | grep ' 200 '
+}
+has_connection() { local code=0; timeout 1 cat <&9 >/dev/null || code=$?; [ $code = 124 ]; }
+
 # has_release VERSION: asserts that all programs are of this release, and that the enabled services run these programs.
 has_release() {
   local program unit
@@ -43,6 +54,8 @@ has_release() {
     [[ $(readlink "/proc/$(main_pid "$unit")/exe") =~ ^/usr/s?bin/lapse[a-z-]*$ ]] # The link to a replaced file has a suffix.
   done
   [ -z "$(dpkg --audit)" ]
+  # An older agent dies of SIGUSR2 without closing anything, and cannot use the descriptors of a newer one.
+  ! journalctl -o cat -u lapse-agent -u lapse-pam-agent | grep 'status=12/USR2\|another agent is using it' || return 1
   grep -x '# mine' /etc/lapse/lapsed.conf
   ls /var/lib/lapse-{agent,mcp-stdio,probe,provisioner,proxy}/mine
   systemctl cat lapse-mcp-stdio@tickets >/dev/null
@@ -173,6 +186,23 @@ END
     on_old <<<": >/var/log/dpkg.log; $command; autoremove; ! grep ' remove .*lapse' /var/log/dpkg.log || exit 1; has_release $version; enforces"
     on_old <<<"$roll_back; has_release $previous_version; enforces"
   done
+
+  say "an upgrade of the agent from $version to itself keeps a connection, and a rollback closes it"
+  on_old <<END
+$documented -o Dir::Etc::SourceParts=/nonexistent
+open_connection
+pid=\$(main_pid lapse-agent)
+dpkg --install new/lapse-agent_*.deb 9>&-
+[ "\$(main_pid lapse-agent)" != "\$pid" ]
+eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
+has_connection
+lapse revoke "\$grant" --reason test --wait
+! has_connection || exit 1
+open_connection
+$roll_back 9>&-
+! has_connection || exit 1
+lapse revoke "\$grant" --reason test
+END
 
   say "all services run after another upgrade, and at the new feature level"
   on_old <<END

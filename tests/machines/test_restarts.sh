@@ -80,6 +80,7 @@ before=$(backup_run)
 sed -i 's/^\[point\]$/&\nlease-ms = 10000/' agent-*/agent.conf
 for _ in 1 2; do ./run.sh others | grep 'has new settings'; done
 systemctl restart lapse-agent
+wait_for lapse-agent sh -c 'journalctl -u lapse-agent -o cat | grep -q kept_sessions='
 ./run.sh others >../printed
 ! grep 'has new settings' ../printed || exit 1
 [ "$(backup_run)" = "$before" ]

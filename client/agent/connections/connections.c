@@ -13,6 +13,7 @@
 #include "base/sha256.h"
 #include "base/thread.h"
 #include "client/agent/connections/sockets.h"
+#include "client/agent/handover/handover.h"
 #include "client/agent/limits.h"
 #include "client/point/location.h"
 #include "client/lib/guard/guard_thread.h"
@@ -588,10 +589,30 @@ static void poll_counted(struct connections *connections)
     pthread_mutex_unlock(&connections->lock);
 }
 
+/* Handles the first binding in `ending`. Returns false if there is none. */
+static bool close_next(struct connections *connections)
+{
+    struct closing_connection target;
+    pthread_mutex_lock(&connections->lock);
+    /* The queue may be empty if the request has completed in the meantime. */
+    pthread_mutex_lock(&connections->ending_lock);
+    struct binding *binding = TAILQ_FIRST(&connections->ending);
+    if (binding != NULL)
+        binding_enqueue(binding, NULL);
+    pthread_mutex_unlock(&connections->ending_lock);
+    const bool is_queued = binding != NULL;
+    bool closes = is_queued && must_close(binding);
+    if (closes)
+        target = (struct closing_connection){binding->connection->where, binding->connection->key.cookie, binding->id};
+    pthread_mutex_unlock(&connections->lock);
+    if (closes)
+        close_target(connections, &target);
+    return is_queued;
+}
+
 static void *run_closing_thread(void *arg)
 {
     struct connections *connections = arg;
-    struct closing_connection target;
     struct lapse_error ignored;
     bool is_retry;
     thread_set_name("connections");
@@ -600,20 +621,7 @@ static void *run_closing_thread(void *arg)
             close_leftovers(connections, &ignored);
             poll_counted(connections);
         }
-        pthread_mutex_lock(&connections->lock);
-        /* The queue may be empty if the request has completed in the meantime. */
-        pthread_mutex_lock(&connections->ending_lock);
-        struct binding *binding = TAILQ_FIRST(&connections->ending);
-        if (binding != NULL)
-            binding_enqueue(binding, NULL);
-        pthread_mutex_unlock(&connections->ending_lock);
-        bool closes = binding != NULL && must_close(binding);
-        if (closes)
-            target =
-                (struct closing_connection){binding->connection->where, binding->connection->key.cookie, binding->id};
-        pthread_mutex_unlock(&connections->lock);
-        if (closes)
-            close_target(connections, &target);
+        (void)close_next(connections);
     }
     return NULL;
 }
@@ -647,7 +655,7 @@ static lapse_result list_leftovers(struct connections *connections, struct lapse
 }
 
 lapse_result connections_open(struct privileged_helper *helper, const struct connections_config *config,
-                              const char *directory, bool has_stop_proof, struct lapse_guard *guard,
+                              const char *directory, bool knows_all, struct lapse_guard *guard,
                               struct connections **out, struct lapse_error *error)
 {
     struct connections *connections = mem_calloc(1, sizeof *connections);
@@ -663,7 +671,7 @@ lapse_result connections_open(struct privileged_helper *helper, const struct con
     TAILQ_INIT(&connections->retrying);
     TAILQ_INIT(&connections->counted);
     CHECK(sockets_open(&connections->sockets));
-    lapse_result result = has_stop_proof ? lapse_ok() : list_leftovers(connections, error);
+    lapse_result result = knows_all ? lapse_ok() : list_leftovers(connections, error);
     if (lapse_is_ok(result)) {
         *out = connections;
         return result;
@@ -700,15 +708,20 @@ bool connections_can_close(const struct connections *connections)
     return helper_is_running(connections->helper);
 }
 
-bool connections_stop(struct connections *connections)
+static void stop_closing_thread(struct connections *connections)
 {
-    if (connections == NULL)
-        return true;
     pthread_mutex_lock(&connections->ending_lock);
     connections->stopping = true;
     pthread_cond_signal(&connections->wake);
     pthread_mutex_unlock(&connections->ending_lock);
     CHECK(!connections->has_thread || pthread_join(connections->thread, NULL) == 0);
+}
+
+bool connections_stop(struct connections *connections)
+{
+    if (connections == NULL)
+        return true;
+    stop_closing_thread(connections);
     /* A connection that stays open keeps its sessions, so the cluster opens an exposure that the next agent can
      * resolve. */
     for (struct connection *next, *connection = TAILQ_FIRST(&connections->by_age); connection != NULL;
@@ -744,4 +757,91 @@ void connections_free(struct connections *connections)
     CHECK(pthread_mutex_destroy(&connections->ending_lock) == 0);
     CHECK(pthread_mutex_destroy(&connections->lock) == 0);
     free(connections);
+}
+
+/* --- Handover ----------------------------------------------------------------------------------------------------- */
+
+void connections_halt(struct connections *connections)
+{
+    if (connections == NULL)
+        return;
+    stop_closing_thread(connections);
+    while (close_next(connections))
+        continue;
+    helper_stop(connections->helper);
+    pthread_mutex_lock(&connections->lock);
+}
+
+void connections_save(const struct connections *connections, struct handover *handover)
+{
+    const struct binding *binding;
+    if (connections == NULL)
+        return;
+    for (const struct connection *connection = connections->by_key; connection != NULL;
+         connection = connection->hh.next)
+        LIST_FOREACH (binding, &connection->bindings, in_connection) {
+            const struct agent_connection *where = &connection->where;
+            struct handover_binding saved = {.session = guard_session_save(binding->session),
+                                             .family = (uint8_t)where->family,
+                                             .client = slice_of(where->client, sizeof where->client),
+                                             .server = slice_of(where->server, sizeof where->server),
+                                             .client_port = where->client_port,
+                                             .server_port = where->server_port,
+                                             .mptcp_token = where->mptcp_token,
+                                             .is_sequential = where->is_sequential,
+                                             .cookie = connection->key.cookie,
+                                             .key = slice_of(binding->key, sizeof binding->key)};
+            CHECK(lapse_is_ok(grant_id_parse(slice_str(binding->grant), &saved.grant)));
+            handover_binding_put(&handover->lists, HANDOVER_TABLE_BINDINGS, &saved);
+        }
+}
+
+/* The results of hash_keyed differ between processes, so they are computed again. */
+static void restore_binding(struct connections *connections, const struct handover_binding *saved)
+{
+    struct agent_connection where = {.family = saved->family,
+                                     .client_port = saved->client_port,
+                                     .server_port = saved->server_port,
+                                     .mptcp_token = saved->mptcp_token,
+                                     .is_sequential = saved->is_sequential};
+    memcpy(where.client, saved->client.data, saved->client.len);
+    memcpy(where.server, saved->server.data, saved->server.len);
+    struct binding *binding = mem_calloc(1, sizeof *binding);
+    *binding = (struct binding){.owner = connections, .id = ++connections->last_binding_id};
+    grant_id_format(saved->grant, binding->grant);
+    memcpy(binding->key, saved->key.data, saved->key.len);
+    struct connection *connection =
+        get_connection(connections, &where, where.family == 0 ? hash_keyed(slice_str(binding->grant)) : saved->cookie);
+    connection->subject_hash = hash_keyed(saved->session.query.subject);
+    connection->address_hash = hash_keyed(saved->session.query.address);
+    if (!saved->session.is_wide) {
+        binding->share = &connections->shares[connection->subject_hash % SHARES];
+        ++*binding->share;
+        connections->n_exact_bindings++;
+    }
+    binding->connection = connection;
+    connection->n_bindings++;
+    LIST_INSERT_HEAD(&connection->bindings, binding, in_connection);
+    binding->session = guard_session_restore(connections->guard, &saved->session, binding);
+    if (saved->session.retains_grant && is_known(connection))
+        binding_retain_grant(binding);
+}
+
+lapse_result connections_restore(struct connections *connections, const struct handover *handover,
+                                 struct lapse_error *error)
+{
+    struct handover_binding saved;
+    bool has_untracked = handover->table.guard.abandoned.len > 0;
+    for (struct slice rest = handover->table.bindings; handover_binding_next(&rest, &saved);) {
+        restore_binding(connections, &saved);
+        has_untracked |= saved.family == 0;
+    }
+    if (!has_untracked || connections->directory[0] == '\0')
+        return lapse_ok();
+    /* This process has a new location, and no scan of that can find the untracked requests either. */
+    if (!point_location_discard(connections->directory))
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot write to %s: %s",
+                          connections->directory, strerror(errno));
+    connections->directory = "";
+    return lapse_ok();
 }

@@ -28,17 +28,18 @@
 #include "client/agent/map/map.h"
 
 struct connections;
+struct handover;
 
 struct connections_config {
     struct helper_ports ports; /* The proxy's ports. Empty if the agent does not close connections. */
     bool allows_untracked;
 };
 
-/* Takes ownership of `helper`, and closes no connection yet. Unless `has_stop_proof` is set (stop_proof.h), all
+/* Takes ownership of `helper`, and closes no connection yet. Unless `knows_all` is set, after a clean stop or a handover, all
  * existing connections on the ports become *leftovers*, because a previous agent may have admitted them under unknown
  * grants. Borrows `directory`, which was passed to point_location, or is "". Fails with UNAVAILABLE. */
 lapse_result connections_open(struct privileged_helper *helper, const struct connections_config *config,
-                              const char *directory, bool has_stop_proof, struct lapse_guard *guard,
+                              const char *directory, bool knows_all, struct lapse_guard *guard,
                               struct connections **connections, struct lapse_error *error) LAPSE_MUST_USE;
 /* Closes the leftovers, and starts the thread that closes connections. That thread retries the leftovers that remain.
  * Call it once, when no other step of the agent's start can fail. Accepts NULL. */
@@ -52,6 +53,15 @@ bool connections_can_close(const struct connections *connections);
 bool connections_stop(struct connections *connections);
 /* Call it after the guard has been closed. Accepts NULL. */
 void connections_free(struct connections *connections);
+
+/* Closes the connections whose termination has started, stops the helper, and blocks all other threads that use this
+ * module. Call it after guard_leave. No leftover may remain, and only connections_save may follow. Both accept NULL. */
+void connections_halt(struct connections *connections);
+void connections_save(const struct connections *connections, struct handover *handover);
+/* Restores a predecessor's bindings, before connections_start. Returns UNAVAILABLE if an untracked request cannot be
+ * recorded. The bindings are restored even then, so that connections_stop closes their connections. */
+lapse_result connections_restore(struct connections *connections, const struct handover *handover,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Binds a permitted request to its connection. Call it before sending the permit. Returns false if the request must be
  * denied, with the reason in `decision` and `detail`:

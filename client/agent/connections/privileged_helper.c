@@ -146,6 +146,11 @@ static _Noreturn void run_helper(int fd, const struct helper_ports *ports)
     struct close_request request;
     (void)signal(SIGTERM, SIG_IGN); /* systemd signals all processes, but the agent still has connections to close. */
     (void)signal(SIGINT, SIG_IGN);
+    (void)signal(SIGUSR2, SIG_IGN);
+    /* The descriptors of a predecessor (client/agent/handover/handover.h) must not stay open in this process. */
+    for (int other = STDERR_FILENO + 1; other < fd; other++)
+        (void)close(other);
+    closefrom(fd + 1);
     int status = !sockets_open(&sockets) ? errno : try_closing(&sockets);
     if (status == 0 && !sockets_can_list_multipath(&sockets))
         status = ENOPKG;

@@ -28,6 +28,7 @@ struct agent_decider {
     struct connections *connections; /* NULL if admitted requests are never terminated. */
     struct programs *programs;       /* NULL unless the callers are programs that close their own connections. */
     struct counters *counters;
+    _Atomic(uint32_t) n_waiting;
     pthread_mutex_t shares_lock; /* Protects the remaining members. */
     struct backlog backlog;
     struct time_debts lookups;
@@ -83,6 +84,11 @@ struct programs *agent_decider_programs(const struct agent_decider *decider)
 struct lapse_guard *agent_decider_guard(const struct agent_decider *decider)
 {
     return decider->guard;
+}
+
+bool agent_decider_is_waiting(const struct agent_decider *decider)
+{
+    return decider->n_waiting > 0;
 }
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
@@ -301,6 +307,7 @@ static void leave_backlog(struct agent_decider *decider, struct agent_response *
     backlog_leave(&decider->backlog, response->share, clock_boot_us());
     CHECK(pthread_mutex_unlock(&decider->shares_lock) == 0);
     response->share = NULL;
+    decider->n_waiting--;
 }
 
 bool agent_decide_submit(struct agent_decider *decider, struct worker_pool *pool, struct worker_job *job,
@@ -310,6 +317,7 @@ bool agent_decide_submit(struct agent_decider *decider, struct worker_pool *pool
     /* A grant's subject is canonical, and is the same for all tokens of a user. Unknown tokens have one share. */
     const char *subject = response->decision.subject[0] != '\0' ? response->decision.subject : check->subject;
     job->owner = fair_queue_owner(slice_str(subject));
+    decider->n_waiting++;
     if ((channel == NULL || enter_backlog(decider, channel, job->owner, response)) && worker_pool_submit(pool, job))
         return true;
     leave_backlog(decider, response);

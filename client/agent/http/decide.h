@@ -48,6 +48,8 @@ void agent_decider_set_programs(struct agent_decider *decider, struct programs *
 /* Returns the value that agent_decider_set_programs has set, or NULL. */
 struct programs *agent_decider_programs(const struct agent_decider *decider);
 struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
+/* Returns true while a check waits for the cluster or for a worker. */
+bool agent_decider_is_waiting(const struct agent_decider *decider);
 
 /* Maps and decides a request without blocking. Fills `check` for agent_decide_waiting. */
 void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_check_request *check,

@@ -9,8 +9,10 @@
 
 #include <stdlib.h>
 #include <sys/queue.h>
+#include <unistd.h>
 
 #include "base/check.h"
+#include "client/agent/handover/handover.h"
 #include "client/limits.h"
 #include "client/point/point.h"
 #include "net/listen.h"
@@ -48,6 +50,8 @@ struct ext_authz {
     struct tcp_listener *listener;
     LIST_HEAD(, connection) connections;
     uint32_t n_connections;
+    const char *address;
+    int socket; /* The listening socket, or -1 after the shutdown. `listener` is NULL while it is not served. */
     uv_async_t done;
     uv_mutex_t lock; /* Protects done_first. */
     struct waiting *done_first;
@@ -216,9 +220,10 @@ static void on_async_closed(uv_handle_t *handle)
 
 lapse_result ext_authz_start(struct enforcement_point *point, const char *address, const struct agent_callers *callers,
                              const struct agent_proxy *proxy, struct agent_decider *decider, struct worker_pool *pool,
-                             struct ext_authz **made, struct lapse_error *error)
+                             struct handover *inherited, struct ext_authz **made, struct lapse_error *error)
 {
-    lapse_result result = listen_clear(address, error);
+    int fd = inherited == NULL ? -1 : handover_take_descriptor(inherited, inherited->table.ext_authz_listener);
+    lapse_result result = fd >= 0 ? lapse_ok() : listen_open(address, &fd, error);
     if (!lapse_is_ok(result))
         return result;
     struct ext_authz *owner = mem_calloc(1, sizeof *owner);
@@ -238,28 +243,59 @@ lapse_result ext_authz_start(struct enforcement_point *point, const char *addres
     CHECK(uv_mutex_init(&owner->lock) == 0);
     CHECK(uv_async_init(loop, &owner->done, on_done) == 0);
     owner->done.data = owner;
-    result = tcp_listen(loop, address, NULL, on_accept, owner, &owner->listener, error);
-    if (lapse_is_ok(result))
+    owner->address = address;
+    owner->socket = fd;
+    if (inherited == NULL)
+        result = ext_authz_resume(owner, error);
+    if (lapse_is_ok(result)) {
         *made = owner;
-    else
+    } else {
+        ext_authz_shutdown(owner);
         ext_authz_free(owner);
+    }
     return result;
 }
 
 uint16_t ext_authz_port(const struct ext_authz *ext_authz)
 {
-    return tcp_listener_port(ext_authz->listener);
+    return listen_port(ext_authz->socket);
+}
+
+int ext_authz_socket(const struct ext_authz *ext_authz)
+{
+    return ext_authz == NULL ? -1 : ext_authz->socket;
+}
+
+lapse_result ext_authz_resume(struct ext_authz *ext_authz, struct lapse_error *error)
+{
+    if (ext_authz == NULL)
+        return lapse_ok();
+    return tcp_listen_on(ext_authz->done.loop, ext_authz->socket, on_accept, ext_authz, &ext_authz->listener, error);
+}
+
+bool ext_authz_pause(struct ext_authz *ext_authz, bool is_final)
+{
+    struct connection *connection;
+    if (ext_authz == NULL)
+        return true;
+    tcp_listener_close(ext_authz->listener);
+    ext_authz->listener = NULL;
+    LIST_FOREACH (connection, &ext_authz->connections, entry)
+        if (is_final)
+            grpc_connection_shutdown(connection->grpc, GRACE_MS);
+        else
+            grpc_connection_announce_shutdown(connection->grpc);
+    return ext_authz_is_idle(ext_authz);
 }
 
 void ext_authz_shutdown(struct ext_authz *ext_authz)
 {
-    if (ext_authz == NULL || ext_authz->listener == NULL)
+    if (ext_authz == NULL || ext_authz->socket < 0)
         return;
-    tcp_listener_close(ext_authz->listener);
-    ext_authz->listener = NULL;
-    struct connection *connection;
-    LIST_FOREACH (connection, &ext_authz->connections, entry)
-        grpc_connection_shutdown(connection->grpc, GRACE_MS);
+    (void)ext_authz_pause(ext_authz, true);
+    listen_remove(ext_authz->address);
+    (void)close(ext_authz->socket);
+    ext_authz->socket = -1;
 }
 
 bool ext_authz_is_idle(const struct ext_authz *ext_authz)

@@ -11,7 +11,9 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/hash_table.h"
 #include "base/liveness.h"
+#include "client/agent/handover/handover.h"
 #include "client/agent/http/denial_page.h"
 #include "client/agent/http/http_response.h"
 #include "client/agent/http/program_events.h"
@@ -21,6 +23,17 @@
 #include "net/listen.h"
 #include "proto/api/authzen.h"
 
+/* A connection to the listener. */
+struct caller {
+    UT_hash_handle hh;
+    int fd;
+    struct MHD_Connection *connection;
+    bool has_request, is_streaming;
+    bool is_paused; /* The connection is suspended between two requests. */
+};
+
+enum http_state { HTTP_SERVING, HTTP_INHERITED, HTTP_PAUSED };
+
 struct agent_http {
     struct http1_server http;
     struct agent_http_options options;
@@ -28,6 +41,13 @@ struct agent_http {
     uint16_t port;
     bool on_unix;
     int quiesced; /* The listening socket that MHD_quiesce_daemon returned, or -1. */
+    _Atomic(enum http_state) state;
+    atomic_bool is_idle;
+    /* The remaining members belong to the server's thread. */
+    struct program_events events;
+    struct caller *callers;                /* A hash table by descriptor. */
+    int inherited[LIMIT_HANDOVER_CALLERS]; /* A predecessor's connections that are not served yet. */
+    uint32_t n_inherited;
 };
 
 /* The state of a request that has a body or waits for the cluster. */
@@ -47,6 +67,35 @@ struct exchange {
 static char seen;
 
 /* --- Callers ------------------------------------------------------------------------------------------------------ */
+
+static struct caller *get_caller(const struct agent_http *http, struct MHD_Connection *connection)
+{
+    const int fd = http1_socket(connection);
+    struct caller *caller;
+    HASH_FIND_INT(http->callers, &fd, caller);
+    CHECK(caller != NULL);
+    return caller;
+}
+
+static void on_connection(void *arg, struct MHD_Connection *connection, bool is_open)
+{
+    struct agent_http *http = arg;
+    struct caller *caller = is_open ? mem_alloc(sizeof *caller) : get_caller(http, connection);
+    if (is_open) {
+        *caller = (struct caller){.fd = http1_socket(connection), .connection = connection};
+        HASH_ADD_INT(http->callers, fd, caller);
+    } else {
+        HASH_DEL(http->callers, caller);
+        free(caller);
+    }
+}
+
+static void *on_request_line(void *arg, const char *uri, struct MHD_Connection *connection)
+{
+    (void)uri;
+    get_caller(arg, connection)->has_request = true;
+    return NULL;
+}
 
 enum route_kind { ROUTE_AUTH, ROUTE_PAGE, ROUTE_JSON };
 
@@ -195,7 +244,7 @@ static enum MHD_Result serve_health(struct MHD_Connection *connection)
 }
 
 static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connection *connection, const char *path,
-                                    const char *method, void **state)
+                                    const char *method, const char *version, void **state)
 {
     if (strcmp(path, "/auth") == 0)
         return serve_auth(http, connection, state);
@@ -203,11 +252,15 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
         return http_respond_wrong_method(connection, "POST");
     if (strcmp(path, PROGRAM_EVENTS_PATH) == 0) {
         enum MHD_Result refused = MHD_NO;
+        struct caller *caller = get_caller(http, connection);
+        if (caller->is_streaming) /* The stream has ended. */
+            return MHD_NO;
         if (strcmp(method, MHD_HTTP_METHOD_GET) != 0)
             return http_respond_wrong_method(connection, "GET, POST");
         if (!is_caller_allowed(http, connection, ROUTE_JSON, &refused))
             return refused;
-        return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http);
+        return program_events_serve(&http->events, connection, agent_decider_programs(http->options.decider), version,
+                                    &caller->is_streaming);
     }
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
         return http_respond_wrong_method(connection, "GET, HEAD");
@@ -252,7 +305,6 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
     struct agent_http *http = arg;
-    (void)version;
     if (*state == NULL)
         connection_limiter_record_activity(&http->http.limiter, http1_limited_connection(connection));
     enum request_kind kind = kind_of_body(url, method);
@@ -269,7 +321,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         return MHD_YES;
     }
     if (*state == NULL || *state == &seen)
-        return serve_simple(http, connection, url, method, state);
+        return serve_simple(http, connection, url, method, version, state);
     struct exchange *exchange = *state;
     if (exchange->waited)
         return respond(exchange);
@@ -280,7 +332,8 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
                          enum MHD_RequestTerminationCode code)
 {
     struct exchange *exchange = *state;
-    (void)arg, (void)connection, (void)code;
+    (void)code;
+    get_caller(arg, connection)->has_request = false;
     if (*state == NULL || *state == &seen)
         return;
     buf_free(&exchange->body);
@@ -288,13 +341,124 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
     *state = NULL;
 }
 
+/* --- Handover ----------------------------------------------------------------------------------------------------- */
+
+static void pause_callers(struct agent_http *http)
+{
+    bool is_idle = true;
+    if (http->quiesced < 0)
+        http->quiesced = MHD_quiesce_daemon(http->http.daemon);
+    for (struct caller *caller = http->callers; caller != NULL; caller = caller->hh.next) {
+        if (caller->is_streaming || caller->is_paused)
+            continue;
+        is_idle = is_idle && !caller->has_request;
+        caller->is_paused = !caller->has_request;
+        if (caller->is_paused)
+            MHD_suspend_connection(caller->connection);
+    }
+    http->is_idle = is_idle;
+}
+
+static void serve_inherited_callers(struct agent_http *http)
+{
+    while (http->n_inherited > 0) {
+        const int fd = http->inherited[--http->n_inherited];
+        struct sockaddr_storage peer = {0};
+        socklen_t len = sizeof peer;
+        if (getpeername(fd, (struct sockaddr *)&peer, &len) == 0)
+            (void)MHD_add_connection(http->http.daemon, fd, (struct sockaddr *)&peer,
+                                     len); /* It owns the socket now. */
+        else
+            (void)close(fd);
+        http1_wake(&http->http);
+    }
+}
+
+static int on_turn(void *arg, bool *is_paused)
+{
+    struct agent_http *http = arg;
+    const enum http_state state = http->state;
+    *is_paused = state == HTTP_INHERITED;
+    if (state != HTTP_INHERITED)
+        serve_inherited_callers(http);
+    if (state == HTTP_PAUSED)
+        pause_callers(http);
+    return program_events_flush(&http->events);
+}
+
+static void set_state(struct agent_http *http, enum http_state state)
+{
+    if (http == NULL)
+        return;
+    http->state = state;
+    http1_wake(&http->http);
+}
+
+void agent_http_pause(struct agent_http *http)
+{
+    set_state(http, HTTP_PAUSED);
+}
+
+void agent_http_resume(struct agent_http *http)
+{
+    set_state(http, HTTP_SERVING);
+}
+
+bool agent_http_is_idle(const struct agent_http *http)
+{
+    return http == NULL || http->is_idle;
+}
+
+void agent_http_halt(struct agent_http *http)
+{
+    bool ignored;
+    if (http == NULL)
+        return;
+    http1_stop_thread(&http->http);
+    (void)on_turn(http, &ignored);
+}
+
+void agent_http_save(const struct agent_http *http, struct handover *handover)
+{
+    uint32_t n = 0;
+    if (http == NULL)
+        return;
+    handover->table.http_listener = handover_add_descriptor(handover, http->quiesced);
+    for (const struct caller *caller = http->callers; caller != NULL; caller = caller->hh.next)
+        if (caller->is_paused && n++ < LIMIT_HANDOVER_CALLERS) {
+            const struct handover_file file = handover_add_descriptor(handover, caller->fd);
+            handover_file_put(&handover->lists, HANDOVER_TABLE_HTTP_CALLERS, &file);
+        }
+    program_events_save(&http->events, handover);
+}
+
+static void restore_sockets(struct agent_http *http, struct handover *handover)
+{
+    struct handover_file file;
+    http->state = HTTP_INHERITED;
+    for (struct slice rest = handover->table.http_callers;
+         http->n_inherited < LIMIT_HANDOVER_CALLERS && handover_file_next(&rest, &file);)
+        if ((http->inherited[http->n_inherited] = handover_take_descriptor(handover, file)) >= 0)
+            http->n_inherited++;
+    program_events_restore(&http->events, agent_decider_programs(http->options.decider), handover);
+}
+
 /* --- Starting and stopping ---------------------------------------------------------------------------------------- */
+
+/* Closes the sockets that libmicrohttpd does not serve. The server's thread must not be running. */
+static void close_own_sockets(struct agent_http *http)
+{
+    program_events_close(&http->events);
+    while (http->n_inherited > 0)
+        (void)close(http->inherited[--http->n_inherited]);
+}
 
 lapse_result agent_http_start(const struct agent_http_options *options, struct agent_http **http,
                               struct lapse_error *error)
 {
-    int fd = -1;
-    lapse_result result = listen_open(options->address, &fd, error);
+    struct handover *inherited = options->inherited;
+    int fd = inherited == NULL ? -1 : handover_take_descriptor(inherited, inherited->table.http_listener);
+    lapse_result result = fd >= 0 ? lapse_ok() : listen_open(options->address, &fd, error);
     if (!lapse_is_ok(result))
         return result;
     struct agent_http *made = mem_calloc(1, sizeof *made);
@@ -303,9 +467,17 @@ lapse_result agent_http_start(const struct agent_http_options *options, struct a
     made->port = listen_port(fd);
     made->on_unix = made->port == 0;
     CHECK(slice_to_cstr(slice_str(options->address), made->address, sizeof made->address));
+    made->events.server = &made->http;
+    if (inherited != NULL)
+        restore_sockets(made, inherited);
+    const struct MHD_OptionItem more[] = {{MHD_OPTION_URI_LOG_CALLBACK, (intptr_t)on_request_line, made},
+                                          {.option = MHD_OPTION_END}};
     const struct http1_options server = {.thread = "http",
                                          .on_request = on_request,
                                          .on_completed = on_completed,
+                                         .on_connection = on_connection,
+                                         .on_turn = on_turn,
+                                         .more = more,
                                          .arg = made,
                                          .connections = LIMIT_AGENT_CONNECTIONS,
                                          .idle_s = LIMIT_AGENT_IDLE_S,
@@ -314,6 +486,7 @@ lapse_result agent_http_start(const struct agent_http_options *options, struct a
     result = http1_start(&made->http, fd, &server, error);
     if (!lapse_is_ok(result)) {
         listen_remove(options->address);
+        close_own_sockets(made);
         free(made);
         return result;
     }
@@ -339,6 +512,8 @@ void agent_http_stop(struct agent_http *http)
     if (http == NULL)
         return;
     agent_http_quiesce(http);
+    http1_stop_thread(&http->http);
+    close_own_sockets(http);
     http1_stop(&http->http);
     if (http->quiesced >= 0)
         (void)close(http->quiesced);

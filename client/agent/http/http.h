@@ -17,6 +17,7 @@
 
 struct agent_http;
 struct enforcement_point;
+struct handover;
 
 struct agent_http_options {
     const char *address;               /* The listen address, in the format of listen.h. */
@@ -24,6 +25,9 @@ struct agent_http_options {
     struct agent_decider *decider;
     struct worker_pool *pool;
     struct enforcement_point *point; /* For /readyz. */
+    /* A predecessor's table, or NULL. It is used only during the start. Its streams continue at once, but requests wait in
+     * the kernel until agent_http_resume. */
+    struct handover *inherited;
 };
 
 /* Starts listening, and borrows everything in `options`. Fails with UNAVAILABLE. */
@@ -35,5 +39,19 @@ void agent_http_quiesce(struct agent_http *http);
 /* Closes all connections, joins the thread and frees `http`. Stop the pool first, so that no request is waiting.
  * Accepts NULL. */
 void agent_http_stop(struct agent_http *http);
+
+/* --- Handover: the main thread; each function accepts NULL -------------------------------------------------------- */
+
+/* Completes the requests in progress, and reads no further request. Streams continue. The server can never be stopped
+ * afterwards, because libmicrohttpd would shut its sockets down for the successor too. */
+void agent_http_pause(struct agent_http *http);
+/* Returns true if a paused server has no request in progress. */
+bool agent_http_is_idle(const struct agent_http *http);
+/* Joins the thread of a paused server, and writes the pending events. */
+void agent_http_halt(struct agent_http *http);
+/* Writes the listener, the idle connections and the streams of a halted server to the table. */
+void agent_http_save(const struct agent_http *http, struct handover *handover);
+/* Starts to serve the inherited sockets. Further calls have no effect. */
+void agent_http_resume(struct agent_http *http);
 
 #endif

@@ -15,7 +15,6 @@
 #include "proto/grant/network.h"
 #include "proto/grant/token.h"
 
-#define EVENTS_BLOCK 4096
 /* Maximum size of an error's body. JSON escapes one byte of the message with at most six. */
 #define ERROR_BODY_MAX (6 * LAPSE_ERROR_MESSAGE_SIZE + 64)
 
@@ -54,16 +53,6 @@ enum MHD_Result http_respond_wrong_method(struct MHD_Connection *connection, con
     (void)snprintf(message, sizeof message, "this method is not allowed; use %s", allowed);
     return send_error(connection, MHD_HTTP_METHOD_NOT_ALLOWED, LAPSE_UNIMPLEMENTED, message, MHD_HTTP_HEADER_ALLOW,
                       allowed);
-}
-
-enum MHD_Result http_respond_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
-                                    MHD_ContentReaderFreeCallback release)
-{
-    struct MHD_Response *response =
-        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, EVENTS_BLOCK, reader, arg, release);
-    if (response == NULL)
-        release(arg);
-    return http1_send(connection, MHD_HTTP_OK, "text/event-stream", NULL, 0, response);
 }
 
 enum MHD_Result http_respond_readiness(struct MHD_Connection *connection, struct enforcement_point *point)

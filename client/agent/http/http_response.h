@@ -16,10 +16,6 @@ enum MHD_Result http_respond_error(struct MHD_Connection *connection, unsigned s
                                    const char *message);
 /* Sends an error with status 405. `allowed` is the value of the Allow header. */
 enum MHD_Result http_respond_wrong_method(struct MHD_Connection *connection, const char *allowed);
-/* Starts a stream of server-sent events. `reader` writes them until it returns MHD_CONTENT_READER_END_OF_STREAM.
- * `release` is always called with `arg`. */
-enum MHD_Result http_respond_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
-                                    MHD_ContentReaderFreeCallback release);
 /* Sends status 200, 401 or 403 with the X-Lapse- headers. The body of a denial is an HTML page if the client is a
  * browser (denial_page.h), and otherwise plain text. */
 enum MHD_Result http_respond_auth(struct MHD_Connection *connection, const struct agent_config *config,

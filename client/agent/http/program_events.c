@@ -1,65 +1,152 @@
 #include "client/agent/http/program_events.h"
 
+#include <errno.h>
 #include <jansson.h>
 #include <stdlib.h>
+#include <unistd.h>
 
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/agent/handover/handover.h"
 #include "client/agent/http/http_response.h"
+#include "client/limits.h"
 
 #define NO_PROGRAMS                                                                                                    \
     "this agent does not track the connections of programs; set point.termination = sessions in its configuration"
 
-struct events {
+#define RESPONSE_HEADERS                                                                                               \
+    "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-store\r\n"                                \
+    "X-Content-Type-Options: nosniff\r\n"
+/* Interval between attempts to write to a socket whose buffer is full. */
+#define RETRY_MS 5
+
+struct event_stream {
+    LIST_ENTRY(event_stream) entry;
     struct program_stream stream;
     struct programs *programs;
-    struct MHD_Connection *connection;
     struct http1_server *server;
-    struct limited_connection *limited;
-    char *event; /* The event being sent, or NULL. */
-    size_t sent;
+    struct MHD_Connection *connection; /* The owner of `fd`, or NULL if the stream is inherited and owns it. */
+    int fd;
+    bool is_chunked;
+    atomic_bool has_work;
+    struct buf unsent; /* The rest of the headers or of one event. */
+    int64_t written_ms;
 };
 
-/* --- The stream --------------------------------------------------------------------------------------------------- */
+/* --- Streams ------------------------------------------------------------------------------------------------------ */
 
-/* libmicrohttpd does not poll a suspended connection, so a disconnect is detected only by the next write. */
-static void suspend_stream(void *arg)
+static void wake_stream(void *arg)
 {
-    const struct events *events = arg;
-    MHD_suspend_connection(events->connection);
+    struct event_stream *stream = arg;
+    if (!atomic_exchange(&stream->has_work, true))
+        http1_wake(stream->server);
 }
 
-static void resume_stream(void *arg)
+static struct event_stream *add_stream(struct program_events *events, struct programs *programs, int fd,
+                                       bool is_chunked, struct slice unsent)
 {
-    const struct events *events = arg;
-    http1_resume(events->server, events->connection);
+    struct event_stream *stream = mem_alloc(sizeof *stream);
+    *stream = (struct event_stream){.stream = {.wake = wake_stream, .arg = stream},
+                                    .programs = programs,
+                                    .server = events->server,
+                                    .fd = fd,
+                                    .is_chunked = is_chunked,
+                                    .has_work = true,
+                                    .written_ms = clock_boot_ms()};
+    buf_init(&stream->unsent, INT32_MAX);
+    CHECK(lapse_is_ok(buf_append(&stream->unsent, unsent.data, unsent.len)));
+    LIST_INSERT_HEAD(&events->streams, stream, entry);
+    return stream;
 }
 
-/* Called on the HTTP thread whenever the connection can take more data. */
-static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
+static void free_stream(struct event_stream *stream)
 {
-    struct events *events = arg;
-    (void)at;
-    connection_limiter_record_activity(&events->server->limiter, events->limited);
-    if (events->event == NULL && !programs_next(events->programs, &events->stream, &events->event))
-        return MHD_CONTENT_READER_END_OF_STREAM;
-    if (events->event == NULL)
-        return 0;
-    size_t left = strlen(events->event + events->sent), n = left < size ? left : size;
-    memcpy(out, events->event + events->sent, n);
-    events->sent += n;
-    if (n == left) {
-        free(events->event);
-        events->event = NULL;
-        events->sent = 0;
+    LIST_REMOVE(stream, entry);
+    buf_free(&stream->unsent);
+    free(stream);
+}
+
+static void close_stream(struct event_stream *stream)
+{
+    static const char last_chunk[] = "0\r\n\r\n";
+    programs_detach(stream->programs, &stream->stream);
+    if (stream->is_chunked && stream->unsent.len == 0)
+        (void)send(stream->fd, last_chunk, strlen(last_chunk), MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (stream->connection != NULL)
+        http1_resume(stream->server, stream->connection);
+    else
+        (void)close(stream->fd);
+    free_stream(stream);
+}
+
+/* Writes until no event is pending or the socket is full. Returns false if the stream must be closed. The socket is
+ * never read, so only a write detects a disconnection. */
+static bool write_events(struct event_stream *stream)
+{
+    struct buf *unsent = &stream->unsent;
+    for (char *event;; free(event)) {
+        while (unsent->len > 0) {
+            const ssize_t n = send(stream->fd, unsent->data, unsent->len, MSG_DONTWAIT | MSG_NOSIGNAL);
+            if (n < 0)
+                return errno == EAGAIN && clock_boot_ms() - stream->written_ms < LIMIT_AGENT_IDLE_S * 1000;
+            buf_consume(unsent, (size_t)n);
+            stream->written_ms = clock_boot_ms();
+            if (stream->connection != NULL)
+                connection_limiter_record_activity(&stream->server->limiter,
+                                                   http1_limited_connection(stream->connection));
+        }
+        const bool is_open = programs_next(stream->programs, &stream->stream, &event);
+        if (event == NULL)
+            return is_open;
+        CHECK(lapse_is_ok(stream->is_chunked ? buf_printf(unsent, "%zx\r\n%s\r\n", strlen(event), event)
+                                             : buf_printf(unsent, "%s", event)));
     }
-    return (ssize_t)n;
 }
 
-static void release_stream(void *arg)
+int program_events_flush(struct program_events *events)
 {
-    struct events *events = arg;
-    programs_detach(events->programs, &events->stream);
-    free(events->event);
-    free(events);
+    int timeout_ms = -1;
+    for (struct event_stream *next, *stream = LIST_FIRST(&events->streams); stream != NULL; stream = next) {
+        next = LIST_NEXT(stream, entry);
+        if ((atomic_exchange(&stream->has_work, false) || stream->unsent.len > 0) && !write_events(stream))
+            close_stream(stream);
+        else if (stream->unsent.len > 0)
+            timeout_ms = RETRY_MS;
+    }
+    return timeout_ms;
+}
+
+void program_events_close(struct program_events *events)
+{
+    for (struct event_stream *next, *stream = LIST_FIRST(&events->streams); stream != NULL; stream = next) {
+        next = LIST_NEXT(stream, entry);
+        close_stream(stream);
+    }
+}
+
+void program_events_save(const struct program_events *events, struct handover *handover)
+{
+    const struct event_stream *stream;
+    LIST_FOREACH (stream, &events->streams, entry) {
+        const char *id = programs_stream_id(stream->programs, &stream->stream);
+        if (id != NULL)
+            handover_stream_put(&handover->lists, HANDOVER_TABLE_STREAMS,
+                                &(struct handover_stream){.socket = handover_add_descriptor(handover, stream->fd),
+                                                          .program_id = slice_str(id),
+                                                          .is_chunked = stream->is_chunked,
+                                                          .unsent = buf_slice(&stream->unsent)});
+    }
+}
+
+void program_events_restore(struct program_events *events, struct programs *programs, struct handover *handover)
+{
+    struct handover_stream saved;
+    for (struct slice rest = handover->table.streams; programs != NULL && handover_stream_next(&rest, &saved);) {
+        const int fd = handover_take_descriptor(handover, saved.socket);
+        if (fd >= 0)
+            programs_continue(programs, saved.program_id,
+                              &add_stream(events, programs, fd, saved.is_chunked, saved.unsent)->stream);
+    }
 }
 
 static unsigned status_of(lapse_result result)
@@ -76,8 +163,8 @@ static unsigned status_of(lapse_result result)
     }
 }
 
-enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
-                                     struct http1_server *server)
+enum MHD_Result program_events_serve(struct program_events *events, struct MHD_Connection *connection,
+                                     struct programs *programs, const char *http_version, bool *is_streaming)
 {
     struct lapse_error error;
     const char *draining = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "draining");
@@ -95,18 +182,21 @@ enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct p
         return http_respond_error(connection, MHD_HTTP_BAD_REQUEST, LAPSE_INVALID_ARGUMENT,
                                   "version 1 of the protocol is not supported; add version=2 to the query, and read "
                                   "the array \"connections\" of each event");
-    struct events *events = mem_calloc(1, sizeof *events);
-    *events = (struct events){
-        .stream = {.rest = suspend_stream, .wake = resume_stream, .arg = events, .is_draining = draining != NULL},
-        .programs = programs,
-        .connection = connection,
-        .server = server,
-        .limited = http1_limited_connection(connection)};
-    lapse_result result = programs_attach(programs, name, id, &events->stream, &error);
-    if (lapse_is_ok(result))
-        return http_respond_events(connection, read_events, events, release_stream);
-    free(events);
-    return http_respond_error(connection, status_of(result), result.code, error.message);
+    const bool is_chunked = strcmp(http_version, MHD_HTTP_VERSION_1_0) != 0;
+    const char *headers = is_chunked ? RESPONSE_HEADERS "Transfer-Encoding: chunked\r\n\r\n"
+                                     : RESPONSE_HEADERS "Connection: close\r\n\r\n";
+    struct event_stream *stream =
+        add_stream(events, programs, http1_socket(connection), is_chunked, slice_str(headers));
+    stream->connection = connection;
+    stream->stream.is_draining = draining != NULL;
+    const lapse_result result = programs_attach(programs, name, id, &stream->stream, &error);
+    if (!lapse_is_ok(result)) {
+        free_stream(stream);
+        return http_respond_error(connection, status_of(result), result.code, error.message);
+    }
+    MHD_suspend_connection(connection);
+    *is_streaming = true;
+    return MHD_YES;
 }
 
 /* --- Messages about connections ----------------------------------------------------------------------------------- */

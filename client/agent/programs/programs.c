@@ -12,6 +12,7 @@
 #include "base/hash_table.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "client/agent/handover/handover.h"
 #include "client/agent/limits.h"
 #include "client/agent/programs/program_files.h"
 #include "client/lib/guard/deferred_sessions.h"
@@ -91,6 +92,18 @@ static struct connection *find_connection(const struct program *program, const c
 {
     struct connection *connection;
     HASH_FIND_STR(program->connections, name, connection);
+    return connection;
+}
+
+static struct connection *add_connection(struct programs *programs, struct program *program, struct slice name)
+{
+    struct connection *connection = mem_calloc(1, sizeof *connection);
+    connection->owner = programs;
+    connection->program = program;
+    const int len = snprintf(connection->description, sizeof connection->description, "%s: %.*s", program->name,
+                             (int)name.len, (const char *)name.data);
+    connection->name = connection->description + len - name.len;
+    HASH_ADD_KEYPTR(hh, program->connections, connection->name, name.len, connection);
     return connection;
 }
 
@@ -205,6 +218,9 @@ static lapse_result register_program(struct programs *programs, const char *name
 
 static void request_termination(struct connection *connection, const struct lapse_guard_termination *ending);
 
+static const struct lapse_guard_termination new_run = {
+    .reason = "ENDED", .detail = "the program has started a new run", .grant = ""};
+
 /* Starts a new run of a program, with a new ID. The program thereby asserts that the connections of its previous run
  * are closed. A draining program receives their names instead, and confirms each one. */
 static lapse_result begin_run(struct programs *programs, const char *name, bool is_draining, struct program **program,
@@ -221,13 +237,11 @@ static lapse_result begin_run(struct programs *programs, const char *name, bool 
         result = register_program(programs, name, program, error);
     if (!lapse_is_ok(result))
         return result;
-    const struct lapse_guard_termination ending = {
-        .reason = "ENDED", .detail = "the program has started a new run", .grant = ""};
     struct connection *connection, *next;
     if (is_draining) {
         log_warn("program registered before closing the connections of its earlier run", LOG_STR("program", name));
         HASH_ITER (hh, (*program)->connections, connection, next)
-            request_termination(connection, &ending);
+            request_termination(connection, &new_run);
     } else {
         log_info("program registered", LOG_STR("program", name),
                  LOG_U64("ended_connections", HASH_COUNT((*program)->connections)));
@@ -374,10 +388,8 @@ bool programs_next(struct programs *programs, struct program_stream *stream, cha
     pthread_mutex_lock(&programs->lock);
     struct program *program = programs->stopping ? NULL : find_stream(programs, stream);
     *event = program == NULL ? NULL : next_event(program);
-    if (program != NULL && *event == NULL) {
+    if (program != NULL && *event == NULL)
         stream->rests = true;
-        stream->rest(stream->arg);
-    }
     pthread_mutex_unlock(&programs->lock);
     return program != NULL;
 }
@@ -422,14 +434,7 @@ static struct connection *reserve_connection(struct programs *programs, const st
     } else if (find_connection(program, check->program_connection) != NULL) {
         *reason = "the program already has a connection with this name; use a new name for each check";
     } else {
-        struct connection *connection = mem_calloc(1, sizeof *connection);
-        connection->owner = programs;
-        connection->program = program;
-        int len = snprintf(connection->description, sizeof connection->description, "%s: %s", program->name,
-                           check->program_connection);
-        connection->name = connection->description + len - strlen(check->program_connection);
-        HASH_ADD_KEYPTR(hh, program->connections, connection->name, strlen(connection->name), connection);
-        return connection;
+        return add_connection(programs, program, slice_str(check->program_connection));
     }
     return NULL;
 }
@@ -703,4 +708,79 @@ void programs_free(struct programs *programs)
     }
     CHECK(pthread_mutex_destroy(&programs->lock) == 0);
     free(programs);
+}
+
+/* --- Handover ----------------------------------------------------------------------------------------------------- */
+
+void programs_halt(struct programs *programs)
+{
+    if (programs != NULL)
+        pthread_mutex_lock(&programs->lock);
+}
+
+const char *programs_stream_id(struct programs *programs, const struct program_stream *stream)
+{
+    const struct program *program = find_stream(programs, stream);
+    return program == NULL || program->needs_id ? NULL : program->id;
+}
+
+void programs_save(const struct programs *programs, struct handover *handover)
+{
+    struct wire_writer *out = &handover->lists;
+    const struct program *program;
+    if (programs == NULL)
+        return;
+    LIST_FOREACH (program, &programs->all, entry) {
+        const size_t mark = wire_begin(out, HANDOVER_TABLE_PROGRAMS);
+        handover_program_write(out, &(struct handover_program){.name = slice_str(program->name),
+                                                               .id = slice_str(program->id),
+                                                               .is_draining = program->is_draining});
+        for (const struct connection *connection = program->connections; connection != NULL;
+             connection = connection->hh.next) {
+            if (connection->session == NULL) /* Its check is in progress, and never gets a response. */
+                continue;
+            struct handover_connection saved = {.session = guard_session_save(connection->session),
+                                                .name = slice_str(connection->name)};
+            saved.is_from_earlier_run = connection->cause != NULL && saved.session.reason.len == 0;
+            handover_connection_put(out, HANDOVER_PROGRAM_CONNECTIONS, &saved);
+        }
+        wire_end(out, mark);
+    }
+}
+
+void programs_restore(struct programs *programs, const struct handover *handover)
+{
+    struct handover_program saved;
+    char name[LIMIT_POLICY + 1];
+    pthread_mutex_lock(&programs->lock);
+    for (struct slice rest = handover->table.programs; handover_program_next(&rest, &saved);) {
+        CHECK(slice_to_cstr(saved.name, name, sizeof name));
+        struct program *program = find_named(programs, name);
+        /* An operator removes the file of a program that will never return, and then restarts the agent. */
+        if (program == NULL && saved.id.len == 0)
+            continue;
+        if (program == NULL)
+            program = add_program(programs, name);
+        CHECK(slice_to_cstr(saved.id, program->id, sizeof program->id));
+        program->is_draining = saved.is_draining;
+        for (struct handover_connection item; handover_connection_next(&saved.connections, &item);) {
+            struct connection *connection = add_connection(programs, program, item.name);
+            connection->session = guard_session_restore(programs->guard, &item.session, connection);
+            if (item.is_from_earlier_run)
+                request_termination(connection, &new_run);
+        }
+    }
+    pthread_mutex_unlock(&programs->lock);
+}
+
+void programs_continue(struct programs *programs, struct slice id, struct program_stream *stream)
+{
+    char text[AGENT_PROGRAM_ID_SIZE];
+    pthread_mutex_lock(&programs->lock);
+    struct program *program = slice_to_cstr(id, text, sizeof text) ? find_id(programs, text) : NULL;
+    if (program != NULL) {
+        program->stream = stream;
+        program->pings = true;
+    }
+    pthread_mutex_unlock(&programs->lock);
 }

@@ -25,13 +25,14 @@
 
 #include "client/agent/map/map.h"
 
+struct handover;
 struct programs;
 
-/* The transport for one program's events. `rest` and `wake` run under a lock, so they must only signal the
- * transport. */
+/* The transport for one program's events. */
 struct program_stream {
-    void (*rest)(void *arg); /* Called when no events are pending. */
-    void (*wake)(void *arg); /* Called when events are pending again, and only after `rest`. */
+    /* Called when events are pending again after programs_next has returned none. It runs under a lock, so it must only
+     * signal the transport. */
+    void (*wake)(void *arg);
     void *arg;
     bool is_draining; /* Connections of the program's earlier runs may still be open. */
     bool rests;       /* Private to programs.c. */
@@ -62,10 +63,22 @@ void programs_tick(struct programs *programs);
  * - UNAVAILABLE: the file cannot be written, or the agent is stopping. */
 lapse_result programs_attach(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Sets `*event` to the next event, which the caller frees. If there is none, sets it to NULL and calls `rest`. Returns
+/* Sets `*event` to the next event, which the caller frees. If there is none, sets it to NULL. Returns
  * false if the stream must be closed. */
 bool programs_next(struct programs *programs, struct program_stream *stream, char **event);
 void programs_detach(struct programs *programs, struct program_stream *stream);
+
+/* Blocks all other threads that use this module. Call it after guard_leave, when no transport is running. Only the next
+ * two functions may follow. Accepts NULL. */
+void programs_halt(struct programs *programs);
+/* Returns the ID of the stream's program, or NULL if the stream cannot be continued. */
+const char *programs_stream_id(struct programs *programs, const struct program_stream *stream);
+/* Writes all programs and their connections to the table. Accepts NULL. */
+void programs_save(const struct programs *programs, struct handover *handover);
+/* Restores a predecessor's programs as disconnected. */
+void programs_restore(struct programs *programs, const struct handover *handover);
+/* Attaches a stream on which a predecessor has already sent `id`. With an unknown ID, programs_next returns false. */
+void programs_continue(struct programs *programs, struct slice id, struct program_stream *stream);
 
 /* Begins a session for the connection that `check` names. Call it before sending the permit. Returns false if the
  * request must be denied, with the reason in `decision` and `detail`. `programs` is NULL if this agent has none. */

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
+#include "client/agent/handover/handover.h"
 #include "client/agent/limits.h"
 #include "client/agent/sessions/local_sessions.h"
 #include "client/limits.h"
@@ -43,12 +44,17 @@ struct local_wait {
     struct local_wait *next;
 };
 
+enum local_state { LOCAL_SERVING, LOCAL_PAUSING, LOCAL_PAUSED };
+
 struct agent_local {
     struct agent_local_options options;
     int listener, epoll, wake;
     pthread_t thread;
     bool running;
     _Atomic(bool) stopping;
+    /* The main thread requests PAUSING, and the loop confirms it with PAUSED once no request is in progress. */
+    _Atomic(enum local_state) state;
+    bool is_serving;      /* The listener and the clients are polled. */
     pthread_mutex_t lock; /* Protects `done`. */
     struct local_wait *done;
     TAILQ_HEAD(, local_client) clients;
@@ -65,6 +71,8 @@ static void client_close(struct local_client *client)
         return;
     if (client->wait != NULL)
         client->wait->client = NULL;
+    /* A starting child process may have a duplicate, which would keep the socket in the epoll set. */
+    (void)epoll_ctl(client->local->epoll, EPOLL_CTL_DEL, client->fd, NULL);
     (void)close(client->fd);
     client->gone = true;
     client->local->n_clients--;
@@ -200,7 +208,8 @@ static void finish_waiting_requests(struct agent_local *local)
         next = wait->next;
         if (wait->client != NULL) {
             wait->client->wait = NULL;
-            client_listen(wait->client, true);
+            if (local->is_serving)
+                client_listen(wait->client, true);
             finish_request(wait->client, &wait->request, &wait->response);
         }
         free(wait);
@@ -288,11 +297,11 @@ static bool admit_client(struct local_client *client)
     return false;
 }
 
-static void on_listener(struct agent_local *local)
+/* Accepts -1. */
+static void add_client(struct agent_local *local, int fd)
 {
     struct local_client *client;
     socklen_t len = sizeof client->peer;
-    int fd = accept4(local->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
     if (fd < 0)
         return;
     client = mem_calloc(1, sizeof *client);
@@ -300,7 +309,7 @@ static void on_listener(struct agent_local *local)
     CHECK(getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &client->peer, &len) == 0);
     TAILQ_INSERT_TAIL(&local->clients, client, entry);
     local->n_clients++;
-    if (admit_client(client))
+    if (admit_client(client) && local->is_serving)
         client_listen(client, true);
 }
 
@@ -311,7 +320,7 @@ static void on_listener(struct agent_local *local)
 static void on_event(struct agent_local *local, const struct epoll_event *event)
 {
     if (event->data.ptr == &local->listener) {
-        on_listener(local);
+        add_client(local, accept4(local->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK));
     } else if (event->data.ptr == &local->wake) {
         uint64_t count;
         if (read(local->wake, &count, sizeof count) < 0)
@@ -319,6 +328,25 @@ static void on_event(struct agent_local *local, const struct epoll_event *event)
     } else if (event->data.ptr != NULL) {
         on_client(event->data.ptr);
     }
+}
+
+static void apply_state(struct agent_local *local)
+{
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = &local->listener};
+    struct local_client *client;
+    enum local_state state = local->state;
+    const bool must_serve = state == LOCAL_SERVING;
+    bool is_idle = true;
+    if (must_serve != local->is_serving)
+        CHECK(epoll_ctl(local->epoll, must_serve ? EPOLL_CTL_ADD : EPOLL_CTL_DEL, local->listener, &event) == 0);
+    TAILQ_FOREACH (client, &local->clients, entry) {
+        is_idle = is_idle && client->wait == NULL;
+        if (must_serve != local->is_serving && client->wait == NULL)
+            client_listen(client, must_serve);
+    }
+    local->is_serving = must_serve;
+    if (state == LOCAL_PAUSING && is_idle)
+        local->state = LOCAL_PAUSED;
 }
 
 static void *run_loop(void *arg)
@@ -334,6 +362,7 @@ static void *run_loop(void *arg)
             if (client->wait == NULL && clock_boot_us() - client->last_contact_us > LIMIT_LOCAL_IDLE_MS * 1000LL)
                 client_close(client);
         free_gone(local);
+        apply_state(local);
         if (local->n_clients > 0 && (due_ms < 0 || due_ms > (int)LIMIT_LOCAL_IDLE_MS))
             due_ms = (int)LIMIT_LOCAL_IDLE_MS; /* Wake up for the next idle check. */
         int n = epoll_wait(local->epoll, events, EVENTS, due_ms);
@@ -348,11 +377,16 @@ static void *run_loop(void *arg)
 /* --- Starting and stopping ---------------------------------------------------------------------------------------- */
 
 /* If users other than root are allowed, the socket is open to all users, and the peer's credentials decide. */
-static lapse_result open_listener(const struct agent_config *config, int *listener, struct lapse_error *error)
+static lapse_result open_listener(const struct agent_config *config, struct handover *inherited, int *listener,
+                                  struct lapse_error *error)
 {
     const char *path = config->local + strlen("unix:");
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     bool only_root = config->local_callers.n == 1 && config->local_callers.uids[0] == 0;
+    if (inherited != NULL && (*listener = handover_take_descriptor(inherited, inherited->table.local_listener)) >= 0) {
+        (void)chmod(path, only_root ? 0600 : 0666);
+        return lapse_ok();
+    }
     lapse_result result = listen_clear(config->local, error);
     if (!lapse_is_ok(result))
         return result;
@@ -377,6 +411,16 @@ static void watch_fd(struct agent_local *local, int fd, void *pointer)
     CHECK(epoll_ctl(local->epoll, EPOLL_CTL_ADD, fd, &event) == 0);
 }
 
+static lapse_result restore_state(struct agent_local *local, struct handover *handover, struct lapse_error *error)
+{
+    struct handover_file file;
+    const lapse_result result = local_sessions_restore(&local->sessions, handover->table.logins, error);
+    for (struct slice rest = handover->table.local_callers; lapse_is_ok(result) && handover_file_next(&rest, &file);)
+        add_client(local, handover_take_descriptor(handover, file));
+    local->state = LOCAL_PAUSED;
+    return result;
+}
+
 lapse_result agent_local_start(const struct agent_local_options *options, struct agent_local **out,
                                struct lapse_error *error)
 {
@@ -387,11 +431,13 @@ lapse_result agent_local_start(const struct agent_local_options *options, struct
     CHECK((local->epoll = epoll_create1(EPOLL_CLOEXEC)) >= 0);
     CHECK((local->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) >= 0);
     /* Listen first, because the sessions' records belong to the running agent if the socket is in use. */
-    lapse_result result = open_listener(options->config, &local->listener, error);
+    lapse_result result = open_listener(options->config, options->inherited, &local->listener, error);
     if (lapse_is_ok(result))
         result =
             local_sessions_init(&local->sessions, agent_decider_guard(options->decider), options->config->local_state,
                                 options->config->point.lease_ms * 1000LL, local->epoll, local->wake, error);
+    if (lapse_is_ok(result) && options->inherited != NULL)
+        result = restore_state(local, options->inherited, error);
     local->sessions.is_check_only = options->config->ends == LAPSE_TERMINATION_NONE;
     if (!lapse_is_ok(result)) {
         if (local->listener >= 0)
@@ -399,7 +445,6 @@ lapse_result agent_local_start(const struct agent_local_options *options, struct
         agent_local_free(local);
         return result;
     }
-    watch_fd(local, local->listener, &local->listener);
     watch_fd(local, local->wake, &local->wake);
     CHECK(thread_start(&local->thread, run_loop, local) == 0);
     local->running = true;
@@ -412,18 +457,21 @@ void agent_local_scan(struct agent_local *local)
     local_sessions_scan(&local->sessions);
 }
 
+static void stop_thread(struct agent_local *local)
+{
+    atomic_store(&local->stopping, true);
+    CHECK(eventfd_write(local->wake, 1) == 0);
+    CHECK(pthread_join(local->thread, NULL) == 0);
+    local->running = false;
+}
+
 void agent_local_stop(struct agent_local *local)
 {
-    const uint64_t one = 1;
     struct local_client *client;
     if (local == NULL || !local->running)
         return;
     listen_remove(local->options.config->local);
-    atomic_store(&local->stopping, true);
-    if (write(local->wake, &one, sizeof one) < 0)
-        CHECK(errno == EAGAIN);
-    CHECK(pthread_join(local->thread, NULL) == 0);
-    local->running = false;
+    stop_thread(local);
     finish_waiting_requests(local);
     TAILQ_FOREACH (client, &local->clients, entry)
         client_close(client);
@@ -442,4 +490,51 @@ void agent_local_free(struct agent_local *local)
     (void)close(local->epoll);
     CHECK(pthread_mutex_destroy(&local->lock) == 0);
     free(local);
+}
+
+/* --- Handover ----------------------------------------------------------------------------------------------------- */
+
+static void set_state(struct agent_local *local, enum local_state state)
+{
+    if (local == NULL)
+        return;
+    local->state = state;
+    CHECK(eventfd_write(local->wake, 1) == 0);
+}
+
+void agent_local_pause(struct agent_local *local)
+{
+    set_state(local, LOCAL_PAUSING);
+}
+
+void agent_local_resume(struct agent_local *local)
+{
+    set_state(local, LOCAL_SERVING);
+}
+
+bool agent_local_is_idle(const struct agent_local *local)
+{
+    return local == NULL || local->state == LOCAL_PAUSED;
+}
+
+void agent_local_halt(struct agent_local *local)
+{
+    if (local == NULL)
+        return;
+    stop_thread(local);
+    local_sessions_complete_terminations(&local->sessions);
+}
+
+void agent_local_save(const struct agent_local *local, struct handover *handover)
+{
+    const struct local_client *client;
+    if (local == NULL)
+        return;
+    handover->table.local_listener = handover_add_descriptor(handover, local->listener);
+    TAILQ_FOREACH (client, &local->clients, entry)
+        if (!client->gone && client->wait == NULL) {
+            const struct handover_file file = handover_add_descriptor(handover, client->fd);
+            handover_file_put(&handover->lists, HANDOVER_TABLE_LOCAL_CALLERS, &file);
+        }
+    local_sessions_save(&local->sessions, &handover->lists);
 }

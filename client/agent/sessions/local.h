@@ -16,11 +16,14 @@
 #define LOCAL_SESSION_END_MS 2500u
 
 struct agent_local;
+struct handover;
 
 struct agent_local_options {
     const struct agent_config *config; /* [local] */
     struct agent_decider *decider;
     struct worker_pool *pool;
+    /* A predecessor's table, or NULL. It is used only during the start. Requests then wait until agent_local_resume. */
+    struct handover *inherited;
 };
 
 /* Starts listening, and borrows everything in `options`. Returns UNAVAILABLE if the socket cannot be opened, and
@@ -34,6 +37,14 @@ void agent_local_scan(struct agent_local *local);
 void agent_local_stop(struct agent_local *local);
 /* Call it after the guard has been closed. Accepts NULL. */
 void agent_local_free(struct agent_local *local);
+
+/* These functions are the steps of a handover, like those in http.h, and accept NULL. agent_local_halt completes the
+ * terminations that have started, for at most 1,700 ms. */
+void agent_local_pause(struct agent_local *local);
+bool agent_local_is_idle(const struct agent_local *local);
+void agent_local_halt(struct agent_local *local);
+void agent_local_save(const struct agent_local *local, struct handover *handover);
+void agent_local_resume(struct agent_local *local);
 
 /* The guard's callbacks. All of the guard's sessions must come from this module. */
 void agent_local_on_end_session(void *arg, struct lapse_guard_session *session,

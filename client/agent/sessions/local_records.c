@@ -41,10 +41,8 @@ static json_t *pack_check(const struct agent_check_request *check)
                      check->has_certificate ? certificate : NULL);
 }
 
-lapse_result local_record_write(const char *directory, const struct local_record *record, struct lapse_error *error)
+char *local_record_encode(const struct local_record *record)
 {
-    char path[PATH_SIZE];
-    path_of(directory, record->id, path);
     char boot[CLOCK_BOOT_ID_SIZE];
     clock_boot_id(boot);
     json_t *object = json_pack("{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b,s:I,s:I}", "boot", boot, "question",
@@ -54,11 +52,19 @@ lapse_result local_record_write(const char *directory, const struct local_record
                                record->cgroup.before, "left", record->left, "expected", record->expected, "epoch",
                                (json_int_t)record->admitted.epoch, "revision", (json_int_t)record->admitted.revision);
     char *text = json_dumps(object, JSON_COMPACT);
+    json_decref(object);
+    return text;
+}
+
+lapse_result local_record_write(const char *directory, const struct local_record *record, struct lapse_error *error)
+{
+    char path[PATH_SIZE];
+    path_of(directory, record->id, path);
+    char *text = local_record_encode(record);
     lapse_result result =
         text == NULL ? lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: the session is not valid JSON", path)
                      : replace_file(path, slice_str(text), (struct replace_options){.skips_sync = true}, error);
     free(text);
-    json_decref(object);
     return result;
 }
 
@@ -95,6 +101,16 @@ static bool unpack_record(const json_t *object, struct local_record *record)
            slice_to_cstr(slice_str(before), record->cgroup.before, sizeof record->cgroup.before) &&
            slice_to_cstr(slice_str(grant), record->grant, sizeof record->grant) &&
            slice_to_cstr(slice_str(description), record->description, sizeof record->description);
+}
+
+bool local_record_decode(struct slice id, struct slice text, struct local_record *record)
+{
+    json_t *object = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, NULL);
+    *record = (struct local_record){0};
+    const bool is_valid = slice_to_cstr(id, record->id, sizeof record->id) && is_id(record->id) && object != NULL &&
+                          unpack_record(object, record);
+    json_decref(object);
+    return is_valid;
 }
 
 /* Returns false if the file is not a session record from the current boot. Sets `result` to an error if the file cannot

@@ -16,6 +16,7 @@
 #include "client/agent/limits.h"
 #include "client/agent/sessions/local.h"
 #include "client/agent/sessions/session_terminal.h"
+#include "client/lib/guard/guard_handover.h"
 #include "proto/grant/reasons.h"
 
 /* Processes get TERM_US_MAX to exit, and are then killed. A failure is reported after FAILED_US_MAX. That is before the
@@ -228,11 +229,12 @@ lapse_result local_session_expect(struct local_sessions *sessions, const struct 
         return result;
     generate_id(record.id);
     struct local_session *session = session_new(sessions, &record, &handle);
-    if (lapse_is_ok(start_session(session, error)))
+    result = start_session(session, error);
+    if (lapse_is_ok(result))
         add_session(session);
     else
         session_free(session);
-    return lapse_ok();
+    return result.code == LAPSE_RESOURCE_EXHAUSTED ? result : lapse_ok();
 }
 
 lapse_result local_session_begin(struct local_sessions *sessions, const struct local_request *request,
@@ -392,14 +394,22 @@ static void step_adopted(struct local_session *session)
              LOG_STR("verdict", decision.verdict));
 }
 
+static struct local_session *find_session(const struct local_sessions *sessions, const char *id)
+{
+    struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (strcmp(session->record.id, id) == 0)
+            return session;
+    return NULL;
+}
+
 static void adopt_record(void *arg, const struct local_record *record)
 {
     struct local_sessions *sessions = arg;
     struct local_session *session;
     struct process_handle handle = {.pid = record->client.pid, .start = record->client.start, .fd = -1};
-    TAILQ_FOREACH (session, &sessions->all, entry)
-        if (strcmp(session->record.id, record->id) == 0)
-            return;
+    if (find_session(sessions, record->id) != NULL)
+        return;
     if (sessions->n >= LIMIT_LOCAL_SESSIONS) {
         sessions->has_skipped_record = true;
         return;
@@ -615,4 +625,81 @@ int local_sessions_step(struct local_sessions *sessions, int64_t now_us)
     if (atomic_load(&sessions->is_scan_requested) || any_in(sessions, LOCAL_ADOPTED) || any_expected(sessions))
         return ADOPTED_STEP_MS;
     return any_needs_polling(sessions) ? LEFT_STEP_MS : -1;
+}
+
+/* --- Handover ----------------------------------------------------------------------------------------------------- */
+
+static bool has_unfinished_termination(const struct local_sessions *sessions)
+{
+    const struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->phase == LOCAL_ENDING && !session->failed)
+            return true;
+    return false;
+}
+
+void local_sessions_complete_terminations(struct local_sessions *sessions)
+{
+    (void)local_sessions_step(sessions, clock_boot_us());
+    while (has_unfinished_termination(sessions)) {
+        (void)usleep(ENDING_STEP_MS * 1000);
+        (void)local_sessions_step(sessions, clock_boot_us());
+    }
+    step_states(sessions, clock_boot_us()); /* Removes the files of the terminated sessions. */
+}
+
+/* Returns true if the successor might not find a process that has survived the termination. */
+static bool has_detached_target(const struct local_session *session)
+{
+    return session->n_targets > 0 && session->record.cgroup.path[0] == '\0' && session->closed;
+}
+
+void local_sessions_save(const struct local_sessions *sessions, struct wire_writer *out)
+{
+    const struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry) {
+        if (session->guarded == NULL)
+            continue;
+        char *record = local_record_encode(&session->record);
+        out->failed = out->failed || record == NULL;
+        handover_login_put(out, HANDOVER_TABLE_LOGINS,
+                           &(struct handover_login){.session = guard_session_save(session->guarded),
+                                                    .id = slice_str(session->record.id),
+                                                    .record = slice_str(record),
+                                                    .closed = session->closed,
+                                                    .unseen = session->unseen || has_detached_target(session)});
+        free(record);
+    }
+}
+
+/* The table takes precedence over the session's file, which may be outdated or missing. */
+static void restore_session(struct local_sessions *sessions, const struct handover_login *saved)
+{
+    struct local_record record;
+    CHECK(local_record_decode(saved->id, saved->record, &record));
+    struct local_session *session = find_session(sessions, record.id);
+    if (session == NULL) {
+        struct process_handle handle = {.pid = record.client.pid, .start = record.client.start, .fd = -1};
+        (void)process_open(&record.client, &handle);
+        session = session_new(sessions, &record, &handle);
+        add_session(session);
+    }
+    session->record = record;
+    session->phase = LOCAL_OPEN;
+    session->closed = saved->closed;
+    session->unseen = saved->unseen;
+    session->guarded = guard_session_restore(sessions->guard, &saved->session, session);
+}
+
+lapse_result local_sessions_restore(struct local_sessions *sessions, struct slice logins, struct lapse_error *error)
+{
+    struct handover_login saved;
+    struct local_record record;
+    for (struct slice rest = logins; handover_login_next(&rest, &saved);)
+        if (!local_record_decode(saved.id, saved.record, &record))
+            return lapse_fail(error, LAPSE_DATA_LOSS,
+                              "the previous process has passed an invalid session; start the agent again");
+    while (handover_login_next(&logins, &saved))
+        restore_session(sessions, &saved);
+    return lapse_ok();
 }

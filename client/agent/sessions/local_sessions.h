@@ -25,7 +25,7 @@
  * hand. They are not terminated, but the session is not reported as closed while they run. Users get a warning on their
  * terminal before a termination, and the reason when it happens (session_terminal.h).
  *
- * Each session has a small file, so that the next agent finds it after a crash or restart. That agent adopts the
+ * Each session has a small file, so that the next agent finds it after a crash or a stop. That agent adopts the
  * sessions, and terminates those that have lost access in the meantime.
  *
  * One thread uses this module. Only the guard's callbacks (local.h) run on another thread. */
@@ -35,6 +35,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "base/wire.h"
 #include "client/agent/sessions/local_message.h"
 #include "client/agent/sessions/local_processes.h"
 #include "client/agent/sessions/session_cgroup.h"
@@ -161,6 +162,14 @@ void local_sessions_scan(struct local_sessions *sessions);
 /* Performs all due work. Returns the milliseconds until the next step, or -1 to wait for an event. */
 int local_sessions_step(struct local_sessions *sessions, int64_t now_us);
 
+/* Blocks until each termination has been verified or reported as failed, because its progress cannot be passed on. */
+void local_sessions_complete_terminations(struct local_sessions *sessions);
+/* Writes the sessions that the guard tracks as lapse.handover.v1.Table.logins. The successor adopts the others. */
+void local_sessions_save(const struct local_sessions *sessions, struct wire_writer *out);
+/* Restores that list after local_sessions_init. Returns DATA_LOSS, and restores nothing, if a record is invalid. */
+lapse_result local_sessions_restore(struct local_sessions *sessions, struct slice logins,
+                                    struct lapse_error *error) LAPSE_MUST_USE;
+
 /* --- Termination (local_ending.c) --------------------------------------------------------------------------------- */
 
 /* Scans the processes of all ENDING sessions, then sends the signals that are due. */
@@ -183,6 +192,10 @@ void local_session_report_to_guard(struct local_session *session, const char *fa
 
 /* --- Files (local_records.c) -------------------------------------------------------------------------------------- */
 
+/* Returns the content of a record's file, which the caller frees, or NULL if the record is not valid JSON. */
+char *local_record_encode(const struct local_record *record);
+/* Returns false unless the arguments are the ID and the content of a record of this boot. */
+bool local_record_decode(struct slice id, struct slice text, struct local_record *record) LAPSE_MUST_USE;
 /* Writes a record, and atomically replaces any older version. Fails with UNAVAILABLE. */
 lapse_result local_record_write(const char *directory, const struct local_record *record,
                                 struct lapse_error *error) LAPSE_MUST_USE;

@@ -1276,6 +1276,19 @@ if {closes}:
         self.wait_resolved(grant)
         self.assertEqual(len(later.alive()), 4)
 
+    def test_G11_a_restart_denies_no_login_and_passes_the_sessions_on(self):
+        grant = self.grant(USER, "host/web1", "sudo")
+        sessions = [self.sudo_session("before-restart")]
+        before = self.agent.log().count("kept_sessions=")
+        for i in range(2):
+            self.agent.process.send_signal(signal.SIGUSR2)
+            sessions.append(self.sudo_session(f"during-restart-{i}"))
+            eventually("the agent has restarted", lambda: self.agent.log().count("kept_sessions=") > before + i)
+        self.wait_resolved(grant)
+        self.assertEqual([len(session.alive()) for session in sessions], [4] * 3)
+        self.assertEqual(self.revoke(grant).failed, 0)
+        self.assertEqual([session.alive() for session in sessions], [[]] * 3)
+
     def test_a_session_is_adopted_by_the_next_agent(self):
         grant = self.grant(USER, "host/web1", "sudo")
         for i, sig in enumerate((signal.SIGKILL, signal.SIGTERM)):

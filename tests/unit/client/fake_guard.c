@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "client/lib/guard/deferred_sessions.h"
+#include "client/lib/guard/guard_handover.h"
 #include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/wide_sessions.h"
 
@@ -271,4 +272,25 @@ void guard_defer(struct lapse_guard *guard, struct client_deferred *turn)
 {
     (void)guard;
     turn->run(turn);
+}
+
+/* The tests of a handover use the real guard. These definitions only keep the linker from adding it. */
+
+bool guard_can_inherit(const struct handover_guard *saved)
+{
+    (void)saved;
+    abort();
+}
+
+struct handover_session guard_session_save(struct lapse_guard_session *session)
+{
+    (void)session;
+    abort();
+}
+
+struct lapse_guard_session *guard_session_restore(struct lapse_guard *guard, const struct handover_session *saved,
+                                                  void *data)
+{
+    (void)guard, (void)saved, (void)data;
+    abort();
 }

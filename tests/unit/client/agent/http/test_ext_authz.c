@@ -194,7 +194,7 @@ static void setup(void)
     t.pool = worker_pool_new(1, LIMIT_AGENT_WAITING);
     expect_eq(uv_loop_init(&t.point.loop), 0);
     expect(lapse_is_ok(
-        ext_authz_start(&t.point, "127.0.0.1:0", &callers, &proxy, t.decider, t.pool, &t.ext_authz, &error)));
+        ext_authz_start(&t.point, "127.0.0.1:0", &callers, &proxy, t.decider, t.pool, NULL, &t.ext_authz, &error)));
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", ext_authz_port(t.ext_authz));
     expect(lapse_is_ok(tcp_connect(&t.point.loop, address, NULL, (struct stream_handler){0}, NULL, &stream, &error)));
     t.channel =

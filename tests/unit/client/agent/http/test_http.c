@@ -43,7 +43,7 @@ static struct agent_http *listen_at(const char *address)
 {
     struct lapse_error error;
     struct agent_http *made = NULL;
-    const struct agent_http_options options = {address, &config, decider, pool, &point};
+    const struct agent_http_options options = {address, &config, decider, pool, &point, NULL};
     expect(lapse_is_ok(agent_http_start(&options, &made, &error)), "%s", error.message);
     return made;
 }
@@ -64,7 +64,7 @@ static void setup(void)
     (void)snprintf(config.point.metrics, sizeof config.point.metrics, "127.0.0.1:0");
     point.config = &config.point;
     point.guard = &guard;
-    expect(lapse_is_ok(point_metrics_start(&point, &error)), "%s", error.message);
+    expect(lapse_is_ok(point_metrics_start(&point, -1, &error)), "%s", error.message);
 }
 
 static void teardown(void)
@@ -810,7 +810,7 @@ Test(agent_http, a_unix_socket_is_for_its_owner_and_group_and_outlives_a_crash)
     expect_eq(stat(at.sun_path, &there), 0);
     expect_eq(there.st_mode & 0777, 0660);
     struct agent_http *second = NULL;
-    const struct agent_http_options options = {address, &config, decider, pool, &point};
+    const struct agent_http_options options = {address, &config, decider, pool, &point, NULL};
     expect_eq(agent_http_start(&options, &second, &error).code, LAPSE_UNAVAILABLE);
     assert_says(error.message, "another process listens there");
     int fd = socket(AF_UNIX, SOCK_STREAM, 0);

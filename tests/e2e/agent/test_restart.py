@@ -1,0 +1,330 @@
+"""Tests that SIGUSR2 keeps the valid sessions of an agent, and that no fault during a restart causes a false success."""
+
+import concurrent.futures
+import contextlib
+import itertools
+import json
+import signal
+import threading
+import time
+
+import grpc
+import pytest
+
+from tests.e2e.agent import envoy
+from tests.e2e.agent.restarts import STEPS, Program, WebProxy, is_closed
+from tests.support import harness
+from tests.support.harness import Cluster, eventually, free_ports, spiffe_id
+from tests.support.proxies import fetch
+
+KINDS = WebProxy, Program
+each_kind = pytest.mark.parametrize("kind", KINDS)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    if harness.run("capsh", "--has-p=cap_net_admin", check=False).returncode:
+        pytest.skip("requires CAP_NET_ADMIN")
+    with Cluster(nodes=1, settings=harness.LONG_LEASES) as started:
+        yield started
+
+
+def commit(cluster, *command):
+    """Runs a command that ends access, and returns the ID of its barrier without waiting for it."""
+    output = cluster.output("operator", *command, "--reason", "laptop lost", "--until", "committed", "--output", "json")
+    return json.loads(output)["barrier"]["id"]
+
+
+def poll(cluster, barrier, client):
+    """Returns the barrier's exit code, which must not be 0 while the client's connection is open."""
+    code = cluster.lapse("operator", "barrier", barrier, code=None).returncode
+    assert code != 0 or is_closed(client), "G5: the barrier has succeeded, but the session is open"
+    return code
+
+
+def wait_enforced(cluster, barrier, client):
+    eventually("the barrier succeeds", lambda: poll(cluster, barrier, client) == 0)
+
+
+def wait_failed(cluster, barrier, client):
+    eventually("the barrier fails", lambda: poll(cluster, barrier, client) in (5, 7))
+
+
+def assert_supervised(cluster, grant, client):
+    assert not is_closed(client)
+    wait_enforced(cluster, commit(cluster, "revoke", grant.id), client)
+
+
+@contextlib.contextmanager
+def repeating(request):
+    """Repeats `request` in a thread, at least once after the block, and raises its first exception."""
+    is_done = threading.Event()
+
+    def run():
+        while not is_done.wait(0.002):
+            request()
+        request()
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        load = pool.submit(run)
+        try:
+            yield
+        finally:
+            is_done.set()
+        load.result()
+
+
+@each_kind
+def test_G11_restarts_fail_no_check_and_close_no_session(cluster, kind):
+    (metrics,) = free_ports(1)
+    with kind(cluster, settings=f"[metrics]\nlisten = 127.0.0.1:{metrics}") as site:
+        grant, caller = site.grant(), site.connect()
+        client = site.open(grant)
+
+        def check():
+            verdict, *ends = site.try_open(grant, caller)
+            for end in ends:
+                end.close()
+            assert verdict == "ALLOWS" and fetch(site.agent.port, "/readyz")[0] == 200
+
+        site.restart("kept_sessions=1 ")
+        with repeating(check):
+            for _ in range(3):
+                site.restart()
+        assert fetch(metrics, "/readyz")[0] == 200
+        assert_supervised(cluster, grant, client)
+
+
+def test_G11_restarts_fail_no_check_of_ext_authz(cluster):
+    address = f"unix:{cluster.dir}/ext_authz.sock"
+    mapping = "[map all]\nsubject = user:dev1\nresource = ${path}\naction = read"
+    settings = f"allow-untracked = yes\n[http]\nproxy = envoy\n[ext_authz]\nlisten = {address}\n{mapping}"
+    messages, services = envoy.load_stubs(cluster.dir)
+    with WebProxy(cluster, settings=settings) as site, grpc.insecure_channel(address) as channel:
+        grant = site.grant()
+        client = site.open(grant)
+        headers = {"x-real-ip": "192.0.2.1", "x-client-connection": "192.0.2.1 4711 192.0.2.2 443 HTTP/3"}
+        http = {"method": "GET", "path": f"/{grant.resource}", "host": "web.example.org", "headers": headers}
+        request = messages.CheckRequest(attributes={"request": {"http": http}})
+
+        def check():
+            assert services.AuthorizationStub(channel).Check(request, timeout=60).HasField("ok_response")
+
+        with repeating(check):
+            for _ in range(3):
+                site.restart()
+        assert not is_closed(client)
+        # These requests had no known connection, so not even a scan after a crash may resolve their exposure.
+        site.restart()
+        eventually("the restart is complete", lambda: not cluster.exposures(site.name))
+        assert not (site.agent.state / "connections/location-id").exists()
+
+
+FAULTS = "revocation", "lock", "lifted_lock", "deadline", "partition", "SIGTERM", "SIGKILL"
+SAMPLE = {
+    (Program, "between", "lifted_lock"),
+    (Program, "between", "SIGTERM"),
+    (Program, "pausing", "revocation"),
+    (WebProxy, "between", "SIGKILL"),
+    (WebProxy, "taking_over", "lock"),
+    (WebProxy, "taking_over", "deadline"),
+}
+
+
+@pytest.mark.parametrize(
+    "kind, step, fault",
+    [
+        pytest.param(*case, marks=() if case in SAMPLE else pytest.mark.enumeration)
+        for case in itertools.product(KINDS, STEPS, FAULTS)
+    ],
+)
+def test_G5_no_fault_during_a_restart_causes_a_false_success(cluster, kind, step, fault):
+    with kind(cluster) as site:
+        other = site.grant()
+        bystander = site.open(other)
+        # No process runs in the step "between", so the deadline must be near enough for the predecessor to wait for it.
+        grant = site.grant(duration_ms=600_000 if fault != "deadline" else 2900 if step == "between" else 5000)
+        client = site.open(grant)
+        with site.restarting(step):
+            if fault == "deadline":
+                eventually("G3: the session expires", lambda: is_closed(client))
+            elif fault == "partition":
+                site.link.forwards.clear()
+            elif fault.startswith("SIG"):
+                site.agent.send(signal.Signals[fault])
+            is_lock = fault in ("lock", "lifted_lock", "deadline")
+            barrier = commit(cluster, *(("lock", "resource", grant.resource) if is_lock else ("revoke", grant.id)))
+            if fault == "lifted_lock":
+                cluster.lapse("operator", "unlock", f"resource:{grant.resource}")
+            if step in ("between", "taking_over") and fault not in ("deadline", "SIGTERM"):
+                wait_failed(cluster, barrier, client)
+            poll(cluster, barrier, client)
+        if fault.startswith("SIG"):
+            code = site.agent.process.wait(harness.WAIT_TIMEOUT_S)
+            assert fault == "SIGKILL" or (code == 0 and is_closed(bystander))
+            poll(cluster, barrier, client)
+            site.start()
+        wait_enforced(cluster, barrier, client)
+        if not fault.startswith("SIG"):
+            eventually("the restart is complete", lambda: "kept_sessions=" in site.agent.log())
+            assert_supervised(cluster, other, bystander)
+
+
+def test_a_revocation_waits_for_the_successor(cluster):
+    with WebProxy(cluster) as site, concurrent.futures.ThreadPoolExecutor() as pool:
+        grant = site.grant()
+        client, began = site.open(grant), time.monotonic()
+        with site.restarting("between"):
+            command = pool.submit(cluster.lapse, "operator", "revoke", grant.id, "--reason", "laptop lost", code=None)
+            wait_failed(cluster, grant.id, client)
+            time.sleep(0.3)
+        code = command.result().returncode
+        assert is_closed(client) if code == 0 else time.monotonic() - began > 3, "it gave up within the default lease"
+
+
+@pytest.mark.parametrize("n_sessions", [1, 200], ids=["listed", "truncated"])
+def test_G5_a_lock_on_the_presenter_of_another_users_grant_waits_for_the_successor(cluster, n_sessions):
+    with WebProxy(cluster) as site:
+        grant, presenter = site.grant(), f"{spiffe_id('dev2')}-{site.name}"
+        bystander = site.open(grant)
+        for _ in range(n_sessions - 1):
+            site.open(grant, spiffe_id=spiffe_id("oncall"))
+        client = site.open(grant, spiffe_id=presenter)
+        with site.restarting("between"):
+            barrier = commit(cluster, "lock", "subject", presenter, "--yes")
+            # A slow cluster makes the predecessor close the session instead.
+            eventually("the barrier is complete", lambda: poll(cluster, barrier, client) != 4)
+        wait_enforced(cluster, barrier, client)
+        eventually("all exposures are resolved", lambda: not cluster.exposures(site.name))
+        assert not is_closed(bystander)
+
+
+def test_G5_the_session_of_another_presenter_is_closed_if_it_cannot_be_reported(cluster):
+    with WebProxy(cluster) as site:
+        grant = site.grant()
+        bystander, client = site.open(grant, spiffe_id=spiffe_id("dev1")), site.open(grant, spiffe_id=spiffe_id("dev2"))
+        site.link.forwards.clear()
+        with site.restarting("between"):
+            assert is_closed(client) and not is_closed(bystander)
+
+
+def test_G6_a_successor_without_a_lease_admits_nothing_and_extends_no_session(cluster):
+    with Program(cluster, lease_ms=4000) as site:
+        grant = site.grant()
+        client = site.open(grant)
+        with site.restarting("taking_over"):
+            assert site.try_open(grant, site.connect())[0] == "STARTING"
+            eventually("the session ends with the predecessor's lease", lambda: is_closed(client))
+            eventually("the agent logs the reason", lambda: "has not obtained a lease in time" in site.agent.log())
+
+
+def test_G5_a_session_outside_the_new_scope_keeps_its_exposure_if_it_is_not_closed(cluster):
+    with Program(cluster) as site:
+        grant = site.grant()
+        client = site.open(grant)
+        site.obeys.clear()
+        site.configure({f"{site.name}/*": "elsewhere/*"})
+        site.restart()
+        eventually(
+            "the successor reports the failure", lambda: any(each.session.id for each in cluster.exposures(site.name))
+        )
+        wait_failed(cluster, commit(cluster, "revoke", grant.id), client)
+        site.obeys.set()
+        eventually("the session is closed", lambda: is_closed(client))
+
+
+def test_G9_the_successor_sends_the_remaining_reports_and_exhausts_a_last_use(cluster):
+    with Program(cluster, settings="[http]\nrecord-after-ms = 0") as site:
+        grant, counted = site.grant(), site.grant(max_uses=1)
+        client = site.open(counted)
+
+        def close_newest():
+            body = json.dumps({"program": site.run, "ended": site.servers.popitem()[0]})
+            assert (
+                fetch(site.agent.port, "/v1/connections", {"Content-Type": "application/json"}, "POST", body)[0] == 200
+            )
+
+        def wait_for_record(kind, grant):
+            eventually(
+                kind,
+                lambda: kind in cluster.output("auditor", "audit", "query", "--grant", grant.id, "--output", "json"),
+            )
+
+        site.link.forwards.clear()
+        site.open(grant)
+        close_newest()
+        with site.restarting("between"):
+            pass
+        wait_for_record("SESSION_ENDED", grant)
+        assert not is_closed(client)
+        close_newest()
+        wait_for_record("EXHAUSTED", counted)
+
+
+COPY = "copy = os.memfd_create('copy', os.MFD_ALLOW_SEALING); os.write(copy, os.pread(table, 2**20, 0))"
+DAMAGES = {
+    "truncated": "os.ftruncate(table, os.fstat(table).st_size - 1)",
+    "copied": f"{COPY}; fcntl.fcntl(copy, fcntl.F_ADD_SEALS, fcntl.fcntl(table, fcntl.F_GET_SEALS)); os.dup2(copy, table)",
+    "unlocked": "os.close(passed[0])",
+    "renamed": "text = open(sys.argv[2]).read(); open(sys.argv[2], 'w').write(text.replace('id = ', 'id = other-'))",
+}
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_G5_an_unusable_table_counts_as_none(cluster, damage):
+    with WebProxy(cluster) as site:
+        grant = site.grant()
+        client = site.open(grant)
+        site.install(start=DAMAGES[damage])
+        site.restart("starts as after a crash")
+        eventually("the successor resets the connection", lambda: is_closed(client))
+        wait_enforced(cluster, commit(cluster, "revoke", grant.id), client)
+
+
+def test_G5_a_table_is_empty_after_its_use(cluster):
+    with WebProxy(cluster) as site:
+        site.install(start="os.dup2(table, 500)")
+        site.restart()
+        with open(f"/proc/{site.agent.process.pid}/fd/500", "rb") as table:
+            assert table.read() == b""
+
+
+def test_G11_the_agent_keeps_running_if_its_successor_is_unusable(cluster):
+    with WebProxy(cluster) as site:
+        grant, original = site.grant(), site.config.read_text()
+        client = site.open(grant)
+        for old, new, reason in (
+            ("lease-ms", "unknown", "the check of the configuration has failed"),
+            ("id = ", "id = other-", "differ in point.id"),
+            ("ports = ", "ports = 1, ", "differ in connections.ports"),
+            ("-state", "-other", "differ in point.state-directory"),
+            (f":{site.agent.port}", ":1", "differ in http.listen"),
+        ):
+            site.configure({old: new})
+            site.restart(reason)
+            site.config.write_text(original)
+        site.install(check="del os.environ['LAPSE_HANDOVER_CHECK']")  # An older release ignores the variable.
+        site.restart("differ in the format")
+        site.program.chmod(0o644)
+        site.restart("cannot run")
+        site.install(check="os.remove(sys.argv[0])")  # The agent executes its running program instead.
+        site.restart()
+        assert_supervised(cluster, grant, client)
+
+
+@pytest.mark.enumeration
+def test_G11_the_agent_keeps_running_if_the_check_of_its_successor_hangs(cluster):
+    with WebProxy(cluster) as site:
+        grant = site.grant()
+        client = site.open(grant)
+        site.install(check="hold()")
+        site.restart("has timed out")
+        assert_supervised(cluster, grant, client)
+
+
+def test_a_successor_that_cannot_start_resets_the_connections(cluster):
+    with WebProxy(cluster) as site:
+        client = site.open(site.grant())
+        site.configure({"[http]": f"[metrics]\nlisten = {site.link.endpoint}\n[http]"})
+        site.agent.send(signal.SIGUSR2)
+        assert site.agent.process.wait(harness.WAIT_TIMEOUT_S) != 0 and is_closed(client)
