@@ -8,6 +8,8 @@ import signal
 import threading
 import time
 
+from tests.support.harness import eventually
+
 # Some faults are shorter than a lease (3 s). The longest ones outlast a lease plus the time that a point has to
 # terminate sessions (3 s).
 DURATIONS_S = (0.1, 0.5, 1.5, 4, 4, 7)
@@ -24,6 +26,11 @@ def suspended(pids):
     send(signal.SIGSTOP)
     yield
     send(signal.SIGCONT)
+
+
+def handles_signal(pid, number):
+    with open(f"/proc/{pid}/status") as status:
+        return any(int(line.split()[1], 16) >> (number - 1) & 1 for line in status if line.startswith("SigCgt:"))
 
 
 class Faults:
@@ -106,6 +113,24 @@ class Faults:
             point.start()
 
     @contextlib.contextmanager
+    def hand_over(self, agent, lifetime_s):
+        """Restarts the agent with its sessions. Unless `lifetime_s` is None, kills it that long after the signal."""
+        with self.controlling("hand over", [agent]):
+            eventually("the agent handles SIGUSR2", lambda: handles_signal(agent.pid, signal.SIGUSR2))
+            count_starts = lambda: agent.program.log().count("listening for checks") + agent.program.log().count(
+                "cannot pass"
+            )
+            before = count_starts()
+            os.kill(agent.pid, signal.SIGUSR2)
+            if lifetime_s is None:
+                eventually("the successor runs", lambda: count_starts() > before)
+            else:
+                time.sleep(lifetime_s)
+                self.terminate(agent, signal.SIGKILL)
+                agent.start()
+            yield
+
+    @contextlib.contextmanager
     def freeze_container(self, point):
         """Freezes the point together with its helper processes, as `docker pause` does. The resource continues to
         run."""
@@ -163,6 +188,7 @@ class Faults:
             (3, self.freeze(point)),
             (3, self.partition([point], nodes[: random.randint(2, 3)], direction)),
             (2, self.restart_twice(point, random.uniform(0, 1))),
+            (4, self.hand_over(random.choice(deployment.agents), random.choice([None, None, random.uniform(0, 0.3)]))),
             (2, self.freeze_container(point)),
             (3, self.freeze_backends(random.choice([deployment.proxy, deployment.provisioner]))),
             (0.5, self.change_scope()),

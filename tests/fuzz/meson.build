@@ -16,6 +16,7 @@ fuzz_targets += {
   'h2_client': [proto_dep, stream_pair],
   'agent': [agent_dep, files('../unit/client/fake_guard.c')],
   'agent_messages': [agent_dep, files('../unit/client/fake_guard.c')],
+  'handover': [agent_dep],
   'policy_yaml': [cli_dep],
   'audit_line': [audit_dep],
   'request': [node_dep, request_examples],
@@ -46,6 +47,7 @@ make_corpus = executable('make-corpus',
   'seeds/make_corpus_scim.c',
   'seeds/make_corpus_events.c',
   'seeds/make_corpus_h2.c',
+  'seeds/make_corpus_handover.c',
   'seeds/make_corpus_issuer.c',
   'seeds/make_corpus_lease.c',
   'seeds/make_corpus_messages.c',
@@ -59,7 +61,7 @@ make_corpus = executable('make-corpus',
     '../unit/raft/log/log_fixture.c',
     '../unit/store/store_fixture.c',
   ),
-  implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, replica_dep])
+  implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, replica_dep, handover_dep])
 alias_target('make-corpus', make_corpus)
 
 # tests/unit/proto/test_schemas.py decodes the same seeds with generated code.

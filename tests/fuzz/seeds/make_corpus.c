@@ -104,6 +104,7 @@ void seed_all(void)
     seed_messages();
     seed_h2();
     seed_agent();
+    seed_handover();
     seed_scim();
     seed_write("request", "seed", SEED_NO_PREFIX, slice_str("The target uses only the hash of its input.\n"));
 }

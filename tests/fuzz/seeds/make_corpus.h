@@ -21,6 +21,7 @@ void seed_peers(void);    /* make_corpus_peers.c: peer_frame, peer_bytes */
 void seed_lease(void);    /* make_corpus_lease.c: lease */
 void seed_messages(void); /* make_corpus_messages.c: messages */
 void seed_agent(void);    /* make_corpus_agent.c: agent */
+void seed_handover(void); /* make_corpus_handover.c: handover */
 void seed_scim(void);     /* make_corpus_scim.c: scim */
 void seed_policies(void); /* make_corpus_policy.c: policy */
 void seed_issuers(void);  /* make_corpus_issuer.c: issuer */

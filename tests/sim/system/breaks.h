@@ -67,6 +67,10 @@
     X(BREAK_NO_SCAN, "no-scan", "E4: a guard never starts a scan, so exposures stay open")                             \
     X(BREAK_MAX_WORK, "max-work",                                                                                      \
       "E4: the cluster attests an exposure before the maximum duration of work has passed")                            \
+    X(BREAK_HANDOVER_PARTIAL, "handover-partial", "E4: the table of a restarting agent omits the closing sessions")    \
+    X(BREAK_HANDOVER_TWICE, "handover-twice", "E4: the process after a crash uses an earlier table again")             \
+    X(BREAK_HANDOVER_LATE, "handover-late", "E4: a successor restores its sessions after its snapshot")                \
+    X(BREAK_HANDOVER_LEASE, "handover-lease", "a restart extends the time for which sessions outlive the lease")       \
     X(BREAK_OMISSION, "omission", "E5: a report resolves the exposures of other processes")                            \
     X(BREAK_LIMIT_DROP, "limit-drop", "E6: the store drops an exposure at a limit")                                    \
     X(BREAK_LIMIT_GRANTS, "limit-grants", "E6: an exposure with too many grants is not widened")                       \

@@ -176,8 +176,20 @@ static void kill_point(struct enforcement_point *point)
 
 static void stop_point(struct enforcement_point *point)
 {
+    struct instance *instance = point->instance;
+    instance->is_restarting =
+        feature_is_enabled(WITH_HANDOVERS) && point->kind == POINT_AGENT && !instance->is_stopping;
     point_stop(point);
-    restart_point(point);
+    if (!instance->is_restarting) {
+        restart_point(point);
+        return;
+    }
+    wait_for_exit(instance->process);
+    thread_sleep(sim_spread(10 * MILLISECOND, HANDOVER_GAP_MS * MILLISECOND));
+    if (point->instance == instance && instance->has_exited_cleanly && !point->is_locked && sim_chance(90))
+        point_start_successor(point);
+    else
+        point_start(point, false);
 }
 
 static void pause_point(struct enforcement_point *point)

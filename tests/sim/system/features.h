@@ -107,6 +107,7 @@
     X(WITH_DELAYED_REPORTS, "delayed-reports", 0)                                                                      \
     X(WITH_SLOW_ACTIVATION, "slow-activation", 0)                                                                      \
     X(WITH_WAITING_POINTS, "waiting-points", 0)                                                                        \
+    X(WITH_HANDOVERS, "handovers", 0)                                                                                  \
     X(WITH_BUSY_LOOPS, "busy-loops", 0)                                                                                \
     X(WITH_SLOW_SUBSCRIBER, "slow-subscriber", 0)
 

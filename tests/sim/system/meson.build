@@ -128,6 +128,8 @@ foreach row : lease_rows
     test(name + ',' + row[1], system_sim, args: [arguments, '--with', row[1], '--seeds', '2'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
   endif
 endforeach
+test('sim of handovers', system_sim, args: ['--with', 'handovers,point-stop', '--seeds', '30', short_runs], suite: 'sim', timeout: sim_timeout_s)
+test('sim of handovers, many seeds', system_sim, args: ['--with', 'handovers,point-stop', '--seeds', '300'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
 test('sim oracle catches a lease that is too short', system_sim, suite: 'sim', timeout: sim_timeout_s,
   args: ['--with', 'interruption,slow-syncs,distant-points', '--lease-ms', '3000', '--seeds', '100', '--expect-caught', 'G11 available'])
 test('sim oracle catches a denial while a minority is frozen', system_sim, suite: 'sim', timeout: sim_timeout_s,
@@ -139,6 +141,7 @@ small_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill
 exposure_runs = [small_runs, '--without', 'low-limits,checker']
 window_runs = [small_runs, '--with', 'low-limits,point-kill', '--without', 'checker,stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace']
 stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
+handover_runs = [exposure_runs, '--with', 'handovers,point-stop', '--without', 'point-replace,point-lock,point-pause']
 open_access = 'is usable at'
 late_permit = 'G5 no permit after success'
 late_decision = 'G5 no decision after the lease'
@@ -205,6 +208,10 @@ system_breaks = {
   'locked-point': [open_access, exposure_runs, '--with', 'point-lock,stuck-sessions', '--without', 'point-stop,point-kill'],
   'no-scan': ['exposures are resolved after all faults', exposure_runs, '--with', 'point-kill'],
   'max-work': [open_access, stuck_runs, '--with', 'max-work,abandoned-calls'],
+  'handover-partial': [open_access, handover_runs, '--with', 'stuck-sessions'],
+  'handover-twice': [open_access, handover_runs, '--with', 'point-kill'],
+  'handover-late': [open_access, handover_runs],
+  'handover-lease': ['ms without a lease', handover_runs, '--with', 'kept-sessions,point-partition,long-outages'],
   'omission': [open_access, exposure_runs, '--with', 'point-kill'],
   'limit-drop': [open_access, small_runs, '--with', 'low-limits,stuck-sessions'],
   'limit-grants': [open_access, small_runs, '--with', 'low-limits,point-kill', '--without', 'stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace'],

@@ -276,6 +276,7 @@ static void check_kept_sessions(const struct instance *instance)
     const struct enforcement_point *point = instance->point;
     const int64_t limit_us = ((int64_t)point->lease_ms + point->max_stale_ms) * MILLISECOND * 102 / 100 + SECOND;
     if (!instance_has_guard(instance) || sim_now_us() - instance->lease_seen_us <= limit_us ||
+        sim_now_us() - instance->started_us <= SECOND ||
         faults_occurred(FEATURE_BIT(WITH_POINT_PAUSE), point, sim_now_us() - SECOND, FOREVER))
         return;
     for (uint32_t i = 0; i < world.n_sessions; i++) {

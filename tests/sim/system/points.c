@@ -11,6 +11,7 @@
 
 #include "base/minmax.h"
 #include "client/lib/guard/deferred_sessions.h"
+#include "client/lib/guard/guard_handover.h"
 #include "client/lib/guard/guard_internal.h"
 #include "client/lib/guard/guard_thread.h"
 #include "tests/sim/system/availability.h"
@@ -421,6 +422,56 @@ static void on_history(void *arg, const struct lapse_guard_history *history)
     ((struct instance *)arg)->point->history = *history;
 }
 
+/* --- Handovers ---------------------------------------------------------------------------------------------------- */
+
+/* Each session is saved as a login, of which only the guard's part matters. */
+static void write_table(const struct instance *instance, struct lapse_guard *guard)
+{
+    const struct slice unused = slice_str("-");
+    struct wire_writer out = wire_writer(&instance->point->table);
+    guard_leave(guard, HANDOVER_GAP_MS, 1000);
+    struct handover_table table = {.key = unused, .guard = guard_save(guard)};
+    if (is_broken(BREAK_HANDOVER_LEASE)) {
+        table.guard.lease_expiry_us += 30 * SECOND;
+        table.guard.sessions_until_us += 30 * SECOND;
+    }
+    buf_init(out.out, INT32_MAX);
+    handover_table_write(&out, &table);
+    for (uint32_t i = 0; i < world.n_sessions; i++) {
+        struct known_session *session = world.sessions[i];
+        if (session->instance == instance && session->handle != NULL &&
+            !(is_broken(BREAK_HANDOVER_PARTIAL) && session->must_end))
+            handover_login_put(&out, HANDOVER_TABLE_LOGINS,
+                               &(struct handover_login){guard_session_save(session->handle), unused, unused});
+    }
+}
+
+static void take_over(struct instance *instance, struct slice logins)
+{
+    if (is_broken(BREAK_HANDOVER_LATE)) {
+        guard_register(instance->guard);
+        (void)lapse_is_ok(lapse_guard_wait_ready(instance->guard, 5000, NULL));
+        instance->guard->awaits_register_call = true;
+        instance->guard->handover.n_reports = 0;
+    }
+    for (struct handover_login saved; instance->predecessor != NULL && handover_login_next(&logins, &saved);) {
+        struct known_session *session = points_find_session(saved.session.description);
+        session->handle = guard_session_restore(instance->guard, &saved.session, session);
+    }
+    /* The successor is also responsible for the reports of the sessions that are already closed. */
+    for (uint32_t i = 0; instance->predecessor != NULL && i < world.n_sessions; i++) {
+        struct known_session *session = world.sessions[i];
+        if (session->instance != instance->predecessor ||
+            (session->handle != NULL && session->handle->guard != instance->guard))
+            continue;
+        session->instance = instance;
+        if (session->handle != NULL)
+            (void)thread_spawn(run_session, session);
+    }
+    instance->guard->awaits_register_call = !is_broken(BREAK_HANDOVER_LATE);
+    guard_register(instance->guard);
+}
+
 /* --- An instance -------------------------------------------------------------------------------------------------- */
 
 /* Writes one pattern of the instance's scope. Only the pattern for its area has grants, and the position of that
@@ -487,12 +538,19 @@ static void open_guard(struct instance *instance)
         callbacks.on_grant_removed = on_grant_removed;
     }
     struct lapse_error error;
+    struct handover_table table = {0};
+    const bool inherits = instance->predecessor != NULL || (is_broken(BREAK_HANDOVER_TWICE) && point->table.len > 0);
+    CHECK(!inherits || (handover_table_read(buf_slice(&point->table), &table) && guard_can_inherit(&table.guard)));
     /* Without aggregates, a burst of stuck sessions truncates the exposure report, as at a guard of release 0.6.0. */
-    const struct guard_traits traits = {.lists_each_session =
+    const struct guard_traits traits = {.defers_registration = inherits,
+                                        .predecessor = inherits ? &table.guard : NULL,
+                                        .lists_each_session =
                                             point->kind == POINT_PROVISIONER || (point - world.points) % 2 == 0};
     if (!lapse_is_ok(guard_open_with_traits(&options, traits, &callbacks, instance, &instance->guard, &error)))
         oracle_abort("guard_open_with_traits", &error);
     memcpy(instance->process_id, instance->guard->process_id, sizeof instance->process_id);
+    if (inherits)
+        take_over(instance, table.logins);
 }
 
 static bool has_open_access(const struct enforcement_point *point, const struct known_grant *grant)
@@ -527,7 +585,10 @@ static void close_guard(struct instance *instance)
     while (instance->guard_calls > 0)
         thread_sleep(MILLISECOND);
     sim_trace("closes its guard");
-    lapse_guard_close(guard);
+    if (instance->is_restarting)
+        write_table(instance, guard);
+    else
+        lapse_guard_close(guard);
 }
 
 /* Closes the connections that an exited process was forwarding. A proxy's watchdog cancels the running statements,
@@ -576,13 +637,16 @@ static void run_instance(void *arg)
     process_kill(process_current());
 }
 
-static void start_instance(struct enforcement_point *point, const char *area, uint32_t locations, bool may_rename)
+static void start_instance(struct enforcement_point *point, const char *area, uint32_t locations, bool may_rename,
+                           struct instance *predecessor)
 {
     if (may_rename && feature_is_enabled(WITH_ID_CHANGES) && sim_chance(50))
         (void)snprintf(point->id, sizeof point->id, "%s-%u", point->name, sim_below(100));
     struct instance *instance = mem_alloc(sizeof *instance);
     *instance = (struct instance){.point = point,
                                   .area = area,
+                                  .predecessor = predecessor,
+                                  .lease_seen_us = predecessor == NULL ? 0 : predecessor->lease_seen_us,
                                   .locations = locations,
                                   .started_us = sim_now_us(),
                                   .ended_us = FOREVER,
@@ -602,12 +666,17 @@ void point_start(struct enforcement_point *point, bool may_move)
     const bool changes_scope = may_move && feature_is_enabled(WITH_SCOPE_CHANGES) && sim_chance(50);
     const bool draws_locations = feature_is_enabled(WITH_LOCATION_CHANGES) && (may_move || point->instance == NULL);
     const uint32_t locations = draws_locations ? 1 + sim_below((1u << LOCATIONS) - 1) : 1;
-    start_instance(point, changes_scope ? "other/" : point_get_area(point), locations, may_move);
+    start_instance(point, changes_scope ? "other/" : point_get_area(point), locations, may_move, NULL);
 }
 
 void point_start_replacement(struct enforcement_point *point)
 {
-    start_instance(point, point->instance->area, point->instance->locations, true);
+    start_instance(point, point->instance->area, point->instance->locations, true, NULL);
+}
+
+void point_start_successor(struct enforcement_point *point)
+{
+    start_instance(point, point->instance->area, point->instance->locations, false, point->instance);
 }
 
 void point_kill(struct enforcement_point *point)
@@ -652,7 +721,8 @@ static void add_point(enum point_kind kind)
 void points_add(void)
 {
     /* An agent keeps its sessions for the whole outage. */
-    const bool is_agent = feature_is_enabled(WITH_SLOW_ACTIVATION) && sim_chance(60);
+    const bool is_agent =
+        features_have_any(FEATURE_BIT(WITH_SLOW_ACTIVATION) | FEATURE_BIT(WITH_HANDOVERS)) && sim_chance(60);
     add_point(is_agent ? POINT_AGENT : sim_below(POINT_CHECKER));
 }
 

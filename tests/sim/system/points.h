@@ -8,6 +8,8 @@
 #define TRANSIENT_AREA "pods/"
 /* The delay of deferred sessions. */
 #define RECORD_AFTER_MS 5000
+/* The longest time between the two processes of a handover. */
+#define HANDOVER_GAP_MS 3000
 
 /* Draws world.points and starts each of them. */
 void points_create(void);
@@ -22,6 +24,8 @@ void point_start_replacement(struct enforcement_point *point);
 void point_kill(struct enforcement_point *point);
 /* Asks the point to shut down, as SIGTERM does, and returns at once. */
 void point_stop(struct enforcement_point *point);
+/* Starts the process that takes over the sessions of an instance that has exited with `is_restarting`. */
+void point_start_successor(struct enforcement_point *point);
 /* Starts 300 short-lived enforcement points for TRANSIENT_AREA, and returns without waiting for them to exit. Each
  * admits the subject of `grant`, and then exits or is killed. */
 void points_run_transient(struct known_grant *grant);

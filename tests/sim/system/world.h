@@ -103,6 +103,7 @@ struct enforcement_point {
     struct instance *instance; /* The latest process, which may be dead. */
     struct lapse_guard_history history;
     struct buf audit_head;
+    struct buf table;                  /* The lapse.handover.v1.Table of the last handover. */
     uint64_t revision_before_rollback; /* The revision in `history` when the cluster was rolled back. */
     bool is_locked;
     bool is_being_replaced;
@@ -117,7 +118,9 @@ struct instance {
     const char *area;          /* Its scope includes all resources below this path. */
     /* Bit set of the locations (servers) at which this instance opens accesses and scans for them. */
     uint32_t locations;
-    uint8_t process_id[16]; /* The ID by which the cluster recognizes the process. */
+    uint8_t process_id[16];       /* The ID by which the cluster recognizes the process. */
+    struct instance *predecessor; /* The instance whose sessions it has inherited, or NULL. */
+    bool is_restarting;           /* It passes its sessions on when it stops. */
     bool has_exited_cleanly;
     bool is_stopping;
     struct lapse_guard_session *bystander; /* The bystander's session, or NULL. */
