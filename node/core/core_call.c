@@ -22,6 +22,10 @@
 #include "node/shared/metrics.h"
 #include "store/command_table.h"
 
+/* Validity of a confirmation for which a write was held. It is long enough for the write to proceed although both loops
+ * are always slow. It is limited, because the node can pause again before the write is sent. */
+#define RENEWED_CONFIRMATION_MS (10 * LIMIT_CALLER_CONFIRMATION_MS)
+
 const struct store *core_call_store(const struct core_call *call)
 {
     return replica_store(call->core->replica);
@@ -79,10 +83,9 @@ enum replica_caller core_call_check_caller(struct replica_write *proposal)
         return REPLICA_CALLER_GONE;
     if (!write->needs_confirmation || write->only_ends_access)
         return REPLICA_CALLER_WAITING;
-    /* A held write accepts any later confirmation, so that it proceeds even if both loops are always slow. */
     const int64_t confirmed_us = atomic_load(&write->confirmed_us), now_us = clock_boot_us();
-    if (now_us - confirmed_us <= LIMIT_CALLER_CONFIRMATION_MS * 1000ll ||
-        (write->held_us != 0 && confirmed_us >= write->held_us)) {
+    const bool is_renewed = write->held_us != 0 && confirmed_us >= write->held_us;
+    if (now_us - confirmed_us <= (is_renewed ? RENEWED_CONFIRMATION_MS : LIMIT_CALLER_CONFIRMATION_MS) * 1000ll) {
         write->held_us = 0;
         return REPLICA_CALLER_WAITING;
     }

@@ -145,6 +145,11 @@ Test(core_call, after_a_pause_a_write_needs_a_new_confirmation_of_its_caller)
     now_us += pause_us;
     expect_eq(core_call_check_caller(&proposal), REPLICA_CALLER_WAITING, "slow loops must not starve the write");
     expect_eq(core_call_check_caller(&proposal), REPLICA_CALLER_UNCONFIRMED, "a resend needs its own confirmation");
+    call->write.confirmed_us = now_us;
+    now_us += 20 * pause_us;
+    expect_eq(core_call_check_caller(&proposal), REPLICA_CALLER_UNCONFIRMED, "the node was paused again");
+    call->write.confirmed_us = now_us;
+    expect_eq(core_call_check_caller(&proposal), REPLICA_CALLER_WAITING);
     core_call_free(call);
 }
 
