@@ -147,7 +147,7 @@ export async function change(method, message) {
       'unavailable',
       'Nothing was sent, because the cluster is unavailable. Retry when it has recovered.',
     );
-  undecided.delete(what);
+  let hasUnansweredAttempt = undecided.delete(what);
   const untilMs = performance.now() + CHANGE_MS;
   for (;;) {
     try {
@@ -159,6 +159,15 @@ export async function change(method, message) {
         throw new CallError(
           'unknown',
           'The cluster did not respond, and may still apply this change. It is safe to retry: the change is applied only once.',
+        );
+      }
+      if (WITHOUT_OUTCOME.has(error.code)) {
+        hasUnansweredAttempt = true;
+      } else if (hasUnansweredAttempt && error.code !== 'unauthenticated') {
+        // The cluster does not remember refusals, so the refusal of a retry does not decide an earlier attempt.
+        throw new CallError(
+          'unknown',
+          `An unanswered attempt may still apply this change. Its retry was refused: ${error.message}`,
         );
       }
       await recover(error, mayRetry);

@@ -1,6 +1,7 @@
 """Tests the pages while the cluster or an enforcement point is unresponsive."""
 
 import time
+import uuid
 
 import pytest
 
@@ -128,6 +129,23 @@ class Outages(Pages):
         self.within(2, dev, "No node is responding", lambda: [node.kill() for node in cluster.nodes])
         self.within(2, dev, "The console is not responding", dev.console.process.kill)
         self.nothing_serious(dev, "no console")
+
+    def test_a_refused_retry_of_an_unanswered_change_has_an_unknown_outcome(self):
+        operator = self.visitor(self.cluster_of(1), "operator")
+        operator.sees("Live")
+        unlock = """let [name, losses, done] = arguments; const ask = fetch;
+          fetch = (path, options) =>
+            path.endsWith('Locks/Unlock') && losses-- > 0 ? Promise.reject(new TypeError('cut')) : ask(path, options);
+          import(new URL('api.js', document.querySelector('script[type=module]').src))
+            .then(api => api.change('Locks/Unlock', { name, reason: 'reset' }))
+            .catch(error => done([error.code, error.message]))"""
+
+        def get_refusal_code(losses):
+            code, text = operator.browser.execute_async_script(unlock, f"resource:db/{uuid.uuid4()}", losses)
+            return "lock not found" in text and code
+
+        self.assertEqual(eventually("the retry is refused", lambda: get_refusal_code(losses=1)), "unknown")
+        eventually("the refusal of a first attempt is final", lambda: get_refusal_code(losses=0) == "not_found")
 
     def test_one_frozen_node_does_not_affect_the_console(self):
         cluster = self.cluster_of(3)
