@@ -309,6 +309,25 @@ class DiskFull(unittest.TestCase):
                 lambda: "disk" not in cluster.lapse("operator", "cluster", "status").stderr,
             )
 
+    def test_full_disks_stop_the_idle_entries_but_block_no_planned_change(self):
+        full, idle_entry_s = self.cluster.nodes[:2], 5
+        self.give_small_disk(full[1])
+        with self.cluster as cluster:
+
+            def is_log_idle():
+                index = self.victim.metric("lapse_raft_applied_index")
+                time.sleep(idle_entry_s + 2)
+                return self.victim.metric("lapse_raft_applied_index") == index
+
+            for node in full:
+                self.fill(2 * MIB, node)
+            eventually("the disks are full", lambda: all(node.metric("lapse_disks_full") for node in cluster.nodes))
+            eventually("no entry uses the reserve", is_log_idle)
+            cluster.lapse("operator", "cluster", "status", "--voters", 3)
+            cluster.lapse("operator", "cluster", "transfer")
+            cluster.lapse("operator", "cluster", "remove-node", self.victim.id)
+            self.victim.wait_exit()
+
     def test_one_full_disk_denies_no_access_and_eventually_stops_its_node(self):
         with self.cluster as cluster:
             victim = self.victim
