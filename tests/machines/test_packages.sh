@@ -39,6 +39,7 @@ for package in "$work"/packages/*.deb; do
 done | sed 's/^\.//; s/\/$//' | sort -u >"$work/files"
 absent=$(cd "$root" && grep -rhoE '/usr/share/(doc/)?lapse[a-z0-9./-]*[a-z0-9]' docs/{getting-started,concepts,guides,operations,reference,man} dist | sort -u | comm -23 - "$work/files")
 [ -z "$absent" ] || die "no package has $absent"
+! grep '/examples/.*\.gz$' "$work/files" || die "these examples are compressed, so the commands in the guides fail"
 
 say "starting a machine"
 machines_start web1
