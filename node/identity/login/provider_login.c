@@ -123,8 +123,11 @@ static lapse_result report_refusal(struct provider_call *call, const json_t *res
         more = code;
     const bool is_about_client = is_one_of(code, client_errors), is_about_server = is_one_of(code, server_errors);
     call->suggests_outage = is_about_client || is_about_server;
-    /* Some providers reject a removed person with a nonstandard error code and the status 401 or 403. */
-    if (!call->suggests_outage && (is_one_of(code, person_errors) || status == 401 || status == 403 || op == OIDC_TRY))
+    /* Some providers reject a removed person with the status 401 or 403 and a nonstandard code, such as
+     * account_disabled. A firewall's text, such as "Access denied", must not terminate a login. */
+    const bool is_code = strchr(code, '_') != NULL && strchr(code, ' ') == NULL;
+    const bool is_nonstandard = (status == 401 || status == 403) && (is_code || op != OIDC_REFRESH);
+    if (!call->suggests_outage && (is_one_of(code, person_errors) || is_nonstandard || op == OIDC_TRY))
         return CALL_FAIL(call, OIDC_REFUSED, LAPSE_UNAUTHENTICATED,
                          "issuer %.*s rejected this login: %.160s; log in again", ISSUER_NAME(call), more);
     if (is_about_server || (op == OIDC_REFRESH && !is_about_client))
@@ -292,6 +295,15 @@ static struct slice derive_device_verifier(const struct oidc_request *request, c
     return slice_str(verifier);
 }
 
+/* A timeout can lose a rotated refresh token, so the time in the queue must not shorten the exchange. A renewal that
+ * has waited for the confirmation of an outage gets no more time, because its client would time out first. */
+static void restart_timeout(struct provider_call *call)
+{
+    bool is_down = false;
+    if (clock_boot_ms() < call->deadline_ms && !(provider_find_probe(call, &is_down) && is_down))
+        call->deadline_ms = clock_boot_ms() + call->provider->options->timeout_ms;
+}
+
 static lapse_result exchange_grant(struct provider_call *call)
 {
     static const char *const grants[] = {[OIDC_CODE] = "authorization_code",
@@ -309,9 +321,8 @@ static lapse_result exchange_grant(struct provider_call *call)
     add_form_field(call, &form, "redirect_uri", request->redirect_uri);
     add_form_field(call, &form, "device_code", request->device_code);
     add_form_field(call, &form, "refresh_token", request->refresh_token);
-    /* A timeout can lose a rotated refresh token, so the time in the queue must not shorten the exchange. */
-    if (request->op == OIDC_REFRESH && clock_boot_ms() < call->deadline_ms)
-        call->deadline_ms = clock_boot_ms() + call->provider->options->timeout_ms;
+    if (request->op == OIDC_REFRESH)
+        restart_timeout(call);
     lapse_result result = post_form(call, "token_endpoint", &form, &response);
     if (lapse_is_ok(result))
         result = take_tokens(call, response);

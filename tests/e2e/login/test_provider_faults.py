@@ -8,6 +8,8 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
+import pytest
+
 from tests.e2e.login.tcp_service import TcpService, echoes
 from tests.support.harness import LONG_LEASES, eventually
 from tests.support.login_cluster import Issuer, LoginCluster, Person
@@ -16,7 +18,7 @@ UNCONFIRMED, FAILED = (f"lapse_login_renewals_{name}_total" for name in ("unconf
 # Each fault is an HTTP status and the member "error". Status 0 closes the connection.
 OUTAGES = [(0, None), (200, None), (404, None), (503, None), (500, "unknown_error"), (401, "invalid_client")]
 OTHER_FAULTS = [(400, None), (403, None), (403, "Forbidden"), (413, None), (429, None), (400, "invalid_request")]
-OTHER_FAULTS += [(400, "slow_down"), (429, "access_denied")]
+OTHER_FAULTS += [(400, "slow_down"), (429, "access_denied"), (403, "Access denied"), (401, "blocked")]
 RULE = {"name": "dba", "requesters": ["group:dba"], "resources": ["db/*"], "approval": {"automatic": True}}
 
 
@@ -124,6 +126,17 @@ class ProviderFaults(unittest.TestCase):
 
         connect(True)
         self.assertRaises((ssl.SSLError, ConnectionError), connect, False)
+
+
+@pytest.mark.long
+def test_a_login_survives_an_outage_whose_confirmation_outlasts_the_first_request(tmp_path):
+    """The client waits 30 s for each of two requests, which is less than three of these timeouts."""
+    (issuers := tmp_path / "issuers.conf").write_text("[corp]\ntimeout = 21s\n")
+    with Issuer() as issuer, LoginCluster(settings={"login-issuers": issuers}) as cluster:
+        cluster.apply_issuer(issuer)
+        person = log_in(cluster, issuer, "dev1")
+        issuer.silent = True
+        assert person.renew()
 
 
 def test_an_uncommitted_renewal_yields_a_certificate_only_for_unchanged_groups():
