@@ -18,6 +18,7 @@ struct text {
     uint32_t stored;
     uint64_t line; /* See pg_statement.text_line. */
     bool is_reported;
+    bool is_parsed; /* The server has accepted it as a prepared statement. */
     char bytes[];
 };
 
@@ -32,6 +33,7 @@ struct named {
     char name[NAME_MAX_BYTES + 1];
     struct text *text;
     struct values values; /* The bound values. Only a portal has them. */
+    bool needs_report;    /* The portal has not been reported since it was bound. */
 };
 
 struct names {
@@ -69,22 +71,27 @@ struct pg_trace {
     struct names statements, portals;
     struct step *steps; /* The pending steps, oldest first, starting at index `first`. */
     uint32_t first, n, capacity;
-    size_t stored;   /* Total bytes of all stored strings. */
-    bool skips;      /* After an error, the server skips all messages up to the next Sync. */
-    bool broken;     /* The client has sent a message that cannot be traced. */
-    bool copies;     /* COPY ... FROM STDIN is in progress, during which the server ignores Sync. */
-    bool data;       /* COPY data has started to arrive. */
-    uint64_t copied; /* Bytes of COPY data for the current statement. */
-    struct buf copy; /* The first bytes of the COPY data. */
+    uint32_t n_skipped; /* Number of the oldest steps that the server skips. They belong to the backlog. */
+    /* A COPY ignores Sync, unless it fails before it has read that message. No response shows which has happened. */
+    uint32_t n_copy_syncs;  /* Number of Sync messages during the current COPY, which have no steps. */
+    uint32_t n_spare_ready; /* Number of further ReadyForQuery messages that may follow a failed COPY. */
+    size_t stored;          /* Total bytes of all stored strings. */
+    bool skips;             /* After an error, the server skips all messages up to the next Sync. */
+    bool broken;            /* A message of the client or the server cannot be traced. */
+    bool copies;            /* COPY ... FROM STDIN is in progress, during which the server ignores Sync. */
+    bool data;              /* COPY data has started to arrive. */
+    uint64_t copied;        /* Bytes of COPY data for the current statement. */
+    struct buf copy;        /* The first bytes of the COPY data. */
     bool keeps_values;
     bool has_ended;        /* The pending steps belong to the backlog. */
     bool drops_statements; /* The prepared statements belong to the backlog. */
+    bool drops_portals;    /* The portals belong to the backlog. */
     char idle_status;      /* See pg_trace_idle_status. */
     uint64_t unseen;
     struct {
         char text[64];
         size_t len;
-        bool failed;
+        bool is_set, failed;
     } result; /* The current Query's last result, or its error. */
     pg_statement_cb each;
     void *arg;
@@ -148,10 +155,14 @@ static struct text *text_ref(struct text *text)
     return text;
 }
 
+/* This is the only function that frees a text, so no SQL is discarded without a report. */
 static void text_unref(struct pg_trace *trace, struct text *text)
 {
     if (text == NULL || --text->refs > 0)
         return;
+    if (!text->is_reported)
+        report_statement(trace, text, NULL, trace->now_us, slice_str(text->is_parsed ? "(prepared)" : "(skipped)"),
+                         false);
     trace->stored -= text->stored;
     free(text);
 }
@@ -167,17 +178,10 @@ static struct values read_values(struct pg_trace *trace, struct slice list, uint
         values.n = (uint32_t)list.data[at] << 8 | list.data[at + 1];
     if (values.n > 0 && trace->keeps_values && trace->stored + PG_TRACE_TEXT_MAX <= PG_TRACE_STORED_MAX) {
         values.text = text_copy(list, len);
+        values.text->is_reported = true; /* Values are reported with their portal or step. */
         trace->stored += values.text->stored;
     }
     return values;
-}
-
-/* Moves `*values` to `*there`. */
-static void set_values(struct pg_trace *trace, struct values *there, struct values *values)
-{
-    text_unref(trace, there->text);
-    *there = *values;
-    *values = (struct values){.n = 0};
 }
 
 /* --- Names -------------------------------------------------------------------------------------------------------- */
@@ -190,42 +194,31 @@ static struct named *find_named(const struct names *names, const char *name)
     return NULL;
 }
 
-/* Consumes one reference to `text`. Returns false if the limit of names is reached. */
-static bool set_name(struct pg_trace *trace, struct names *names, const char *name, struct text *text)
-{
-    struct named *there = find_named(names, name);
-    if (there == NULL && names->n == PG_TRACE_NAMES_MAX) {
-        text_unref(trace, text);
-        return false;
-    }
-    if (there == NULL) {
-        ARRAY_GROW(names->items, names->n, names->capacity);
-        there = &names->items[names->n++];
-        *there = (struct named){.text = NULL};
-        memcpy(there->name, name, strnlen(name, NAME_MAX_BYTES));
-    }
-    text_unref(trace, there->text);
-    there->text = text;
-    return true;
-}
-
+/* Accepts NULL. A portal is reported if no Execute has run it, because FETCH may have run it. */
 static void remove_named(struct pg_trace *trace, struct names *names, struct named *item)
 {
     if (item == NULL)
         return;
-    if (names == &trace->statements && *item->name != '\0' && !item->text->is_reported)
-        report_statement(trace, item->text, NULL, trace->now_us, slice_str("(prepared)"), false);
+    if (item->needs_report) {
+        trace->unseen += item->text == NULL;
+        report_statement(trace, item->text, &item->values, trace->now_us, slice_str("(prepared)"), false);
+    }
     text_unref(trace, item->text);
     text_unref(trace, item->values.text);
     *item = names->items[--names->n];
 }
 
-static void free_names(struct pg_trace *trace, struct names *names)
+/* Defines or replaces a name, and adds a reference to `text`. Returns NULL if the limit of names is reached. */
+static struct named *set_name(struct pg_trace *trace, struct names *names, const char *name, struct text *text)
 {
-    while (names->n > 0)
-        remove_named(trace, names, &names->items[0]);
-    free(names->items);
-    *names = (struct names){.n = 0};
+    remove_named(trace, names, find_named(names, name));
+    if (names->n == PG_TRACE_NAMES_MAX)
+        return NULL;
+    ARRAY_GROW(names->items, names->n, names->capacity);
+    struct named *item = &names->items[names->n++];
+    *item = (struct named){.text = text_ref(text)};
+    memcpy(item->name, name, strnlen(name, NAME_MAX_BYTES));
+    return item;
 }
 
 static struct text *text_of(const struct names *names, const char *name)
@@ -246,6 +239,7 @@ static struct step *add_step(struct pg_trace *trace, enum step_kind kind)
     ARRAY_GROW(trace->steps, end, trace->capacity);
     trace->steps[end] = (struct step){.kind = kind, .sent_us = trace->now_us};
     trace->n++;
+    trace->n_skipped += trace->skips;
     trace->idle_status = '\0';
     return &trace->steps[end];
 }
@@ -356,17 +350,19 @@ static bool fits_copy(const struct pg_trace *trace, char type)
 {
     if (strchr("dcfHX", type) != NULL)
         return true;
-    return !trace->data && (!trace->copies || type == 'S');
+    const bool may_be_ignored = trace->copies || (trace->skips && trace->n_spare_ready > 0);
+    return !trace->data && (!may_be_ignored || type == 'S');
 }
 
 void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint32_t len, int64_t now_us)
 {
     trace->now_us = now_us;
-    if (trace->broken || (trace->skips && type != 'S'))
+    if (type == 'H' && len > 0)
+        type = 'D'; /* A Flush with a body has the effects of a Describe that fails. */
+    trace->broken |= !fits_copy(trace, type);
+    if (trace->broken || (trace->skips && type != 'S' && type != 'Q' && type != 'P'))
         return;
-    if (!fits_copy(trace, type)) {
-        trace->broken = true;
-    } else if (type == 'd') {
+    if (type == 'd') {
         on_copy_data(trace, front, len);
     } else if (type == 'Q') {
         on_query(trace, read_text(trace, front, len));
@@ -384,7 +380,9 @@ void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint
         (void)add_step(trace, STEP_DESCRIBE);
     } else if (type == 'S') {
         trace->skips = false;
-        if (!trace->copies)
+        if (trace->copies)
+            trace->n_copy_syncs++;
+        else
             (void)add_step(trace, STEP_SYNC);
     } else if (type == 'c' || type == 'f') {
         if (!trace->copies && trace->n > 0)
@@ -396,15 +394,19 @@ void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint
 void pg_trace_substitute(struct pg_trace *trace, char type, int64_t now_us)
 {
     trace->now_us = now_us;
-    if (trace->broken || trace->skips)
-        return;
-    if (!fits_copy(trace, type))
-        trace->broken = true;
-    else /* Like a Describe, a Parse that fails defines no name. */
+    trace->broken |= !fits_copy(trace, type);
+    if (!trace->broken && !trace->skips) /* Like a Describe, a Parse that fails defines no name. */
         add_step(trace, type == 'Q' ? STEP_QUERY : STEP_DESCRIBE)->is_substitute = true;
 }
 
 /* --- The server's messages ---------------------------------------------------------------------------------------- */
+
+/* Stops tracing, because the server's responses can no longer be attributed to the client's messages. */
+static void abandon_trace(struct pg_trace *trace)
+{
+    trace->broken = true;
+    trace->unseen++;
+}
 
 static void keep_result(struct pg_trace *trace, struct slice result, bool failed)
 {
@@ -414,6 +416,7 @@ static void keep_result(struct pg_trace *trace, struct slice result, bool failed
     if (len > 0)
         memcpy(trace->result.text, result.data, len);
     trace->result.len = len;
+    trace->result.is_set = true;
     trace->result.failed = failed;
 }
 
@@ -423,177 +426,191 @@ static void forget_replaced(struct pg_trace *trace, struct slice result)
     if (slice_equal(result, slice_str("PREPARE")))
         trace->drops_statements = trace->statements.n > 0;
     else if (slice_equal(result, slice_str("DECLARE CURSOR")))
-        free_names(trace, &trace->portals);
+        trace->drops_portals = trace->portals.n > 0;
 }
 
-static void on_result(struct pg_trace *trace, struct slice result)
-{
-    const struct step *step = oldest_step(trace);
-    trace->copies = trace->data = false;
-    if (step == NULL || (step->kind != STEP_QUERY && step->kind != STEP_EXECUTE))
-        return;
-    if (step->kind == STEP_QUERY) {
-        keep_result(trace, result, false);
-        forget_replaced(trace, result);
-        return;
-    }
-    const struct named *portal = find_named(&trace->portals, step->name);
-    struct text *text = portal == NULL ? NULL : portal->text;
-    trace->unseen += text == NULL;
-    report_statement(trace, text, portal == NULL ? NULL : &portal->values, step->sent_us, result, false);
-    forget_replaced(trace, result);
-    drop_oldest(trace);
-}
-
-/* Reports a step that has failed or whose completion was not observed. */
-static void report_step(struct pg_trace *trace, const struct step *step, struct slice result)
+static void report_step(struct pg_trace *trace, const struct step *step, struct slice result, bool failed)
 {
     if (step->is_substitute)
         return;
-    const struct named *portal = step->kind == STEP_EXECUTE ? find_named(&trace->portals, step->name) : NULL;
+    struct named *portal = step->kind == STEP_EXECUTE ? find_named(&trace->portals, step->name) : NULL;
     struct text *text = step->kind == STEP_BIND ? text_of(&trace->statements, step->of)
                         : portal != NULL        ? portal->text
                                                 : step->text;
-    report_statement(trace, text, portal != NULL ? &portal->values : &step->values, step->sent_us, result, true);
+    if (portal != NULL)
+        portal->needs_report = false;
+    trace->unseen += text == NULL && !failed;
+    report_statement(trace, text, portal != NULL ? &portal->values : &step->values, step->sent_us, result, failed);
 }
 
-/* After an error, the server skips pipelined steps up to the next Sync. */
-static void on_error(struct pg_trace *trace, struct slice sqlstate)
+static void on_result(struct pg_trace *trace, const struct step *step, struct slice result)
 {
-    const struct step *step = oldest_step(trace);
     trace->copies = trace->data = false;
-    if (step == NULL || step->kind == STEP_SYNC)
+    trace->n_copy_syncs = 0;
+    if (step->kind == STEP_QUERY) {
+        keep_result(trace, result, false);
+    } else {
+        report_step(trace, step, result, false);
+        drop_oldest(trace);
+    }
+    forget_replaced(trace, result);
+}
+
+/* After an error in the extended protocol, the server skips the pipelined steps up to the next Sync. */
+static void skip_to_sync(struct pg_trace *trace)
+{
+    if (oldest_step(trace) != NULL && !is_at(trace, STEP_SYNC) && trace->n_spare_ready > 0) {
+        abandon_trace(trace); /* The next Sync may be one that the failed COPY has not read. */
         return;
+    }
+    while (trace->n_skipped < trace->n && trace->steps[trace->first + trace->n_skipped].kind != STEP_SYNC)
+        trace->n_skipped++;
+    trace->skips = trace->n_skipped == trace->n;
+}
+
+static void on_error(struct pg_trace *trace, const struct step *step, struct slice sqlstate)
+{
+    trace->copies = trace->data = false;
+    trace->n_spare_ready = trace->n_copy_syncs;
+    trace->n_copy_syncs = 0;
     if (step->kind == STEP_QUERY) {
         keep_result(trace, sqlstate, true);
-        return;
-    }
-    report_step(trace, step, sqlstate);
-    while (trace->n > 0 && !is_at(trace, STEP_SYNC))
+    } else if (step->kind != STEP_SYNC) {
+        report_step(trace, step, sqlstate, true);
         drop_oldest(trace);
-    trace->skips = trace->n == 0;
+        skip_to_sync(trace);
+    }
 }
 
-static void on_parsed(struct pg_trace *trace)
+static void on_parsed(struct pg_trace *trace, const struct step *step)
 {
-    const struct step *step = oldest_step(trace);
-    if (step == NULL || step->kind != STEP_PARSE)
-        return;
-    if (!set_name(trace, &trace->statements, step->name, text_ref(step->text)))
-        report_statement(trace, step->text, NULL, step->sent_us, slice_str("(sent)"), false);
+    step->text->is_parsed = true;
+    if (set_name(trace, &trace->statements, step->name, step->text) == NULL)
+        report_step(trace, step, slice_str("(sent)"), false);
     drop_oldest(trace);
 }
 
-static void on_bound(struct pg_trace *trace)
+static void on_bound(struct pg_trace *trace, const struct step *step)
 {
-    struct step *step = oldest_step(trace);
-    if (step == NULL || step->kind != STEP_BIND)
-        return;
-    struct text *text = text_of(&trace->statements, step->of);
-    if (set_name(trace, &trace->portals, step->name, text_ref(text)))
-        set_values(trace, &find_named(&trace->portals, step->name)->values, &step->values);
-    else
-        report_statement(trace, text, &step->values, step->sent_us, slice_str("(sent)"), false);
+    struct named *portal = set_name(trace, &trace->portals, step->name, text_of(&trace->statements, step->of));
+    if (portal == NULL) {
+        report_step(trace, step, slice_str("(sent)"), false);
+    } else {
+        portal->values = (struct values){step->values.n, text_ref(step->values.text)};
+        portal->needs_report = true;
+    }
     drop_oldest(trace);
 }
 
-static void on_closed(struct pg_trace *trace)
+static void on_closed(struct pg_trace *trace, const struct step *step)
 {
-    const struct step *step = oldest_step(trace);
-    if (step == NULL || step->kind != STEP_CLOSE)
-        return;
     struct names *names = *step->name == 'S' ? &trace->statements : &trace->portals;
-    if (*step->name != '\0')
-        remove_named(trace, names, find_named(names, step->name + 1));
+    remove_named(trace, names, find_named(names, step->name + 1));
     drop_oldest(trace);
 }
 
-/* COPY consumes and ignores any Sync before the end of the data. */
+/* Removes the step after the oldest one if it has the given kind, which must own no memory. */
+static bool consume_next(struct pg_trace *trace, enum step_kind kind)
+{
+    if (trace->n < 2 || trace->steps[trace->first + 1].kind != kind)
+        return false;
+    trace->steps[trace->first + 1] = trace->steps[trace->first];
+    trace->first++;
+    trace->n--;
+    return true;
+}
+
+/* COPY consumes the client's messages up to the end of the data. One Query can contain several COPY statements. */
 static void on_copy_in(struct pg_trace *trace)
 {
-    if (oldest_step(trace) == NULL)
-        return;
-    for (; trace->n > 1 && trace->steps[trace->first + 1].kind == STEP_SYNC; trace->n--) {
-        trace->steps[trace->first + 1] = trace->steps[trace->first];
-        trace->first++;
-    }
-    trace->copies = trace->n == 1;
-    trace->broken = trace->n > 1 && trace->steps[trace->first + 1].kind != STEP_COPY_END;
+    while (consume_next(trace, STEP_SYNC))
+        trace->n_copy_syncs++;
+    trace->copies = !consume_next(trace, STEP_COPY_END);
+    if (trace->copies && trace->n > 1)
+        abandon_trace(trace);
 }
 
-/* Handles the server's last response to a Describe. The server also sends this message for a Query. */
-static void on_described(struct pg_trace *trace)
+static void on_ready(struct pg_trace *trace, const struct step *step, struct slice status)
 {
-    if (oldest_step(trace) != NULL && is_at(trace, STEP_DESCRIBE))
+    if (is_at(trace, STEP_QUERY) && trace->result.is_set) {
+        report_step(trace, step, slice_of(trace->result.text, trace->result.len), trace->result.failed);
         drop_oldest(trace);
-}
-
-static void on_ready(struct pg_trace *trace, struct slice status)
-{
-    trace->skips = trace->data = false;
-    /* The server has skipped these steps without a response, so it is now unknown which statements their names refer
-     * to. */
-    for (; oldest_step(trace) != NULL && !is_at(trace, STEP_QUERY) && !is_at(trace, STEP_SYNC); drop_oldest(trace)) {
-        const struct step *step = oldest_step(trace);
-        if (step->kind == STEP_PARSE)
-            remove_named(trace, &trace->statements, find_named(&trace->statements, step->name));
-        else if (step->kind == STEP_BIND)
-            remove_named(trace, &trace->portals, find_named(&trace->portals, step->name));
+    } else if (is_at(trace, STEP_SYNC)) {
+        drop_oldest(trace);
+    } else if (trace->n_spare_ready > 0) {
+        trace->n_spare_ready--;
+    } else {
+        abandon_trace(trace);
     }
-    const struct step *step = oldest_step(trace);
-    if (step != NULL && step->kind == STEP_QUERY && !step->is_substitute)
-        report_statement(trace, step->text, &step->values, step->sent_us,
-                         slice_of(trace->result.text, trace->result.len), trace->result.failed);
-    if (step != NULL && (step->kind == STEP_QUERY || step->kind == STEP_SYNC))
-        drop_oldest(trace);
-    trace->result.len = 0;
-    trace->result.failed = false;
+    trace->skips = trace->data = trace->result.is_set = trace->result.failed = false;
     if (oldest_step(trace) == NULL && status.len > 0)
         trace->idle_status = (char)status.data[0];
 }
 
+/* Handles a response that is valid for `step`, other than ReadyForQuery. */
+static void on_response(struct pg_trace *trace, const struct step *step, char type, struct slice front)
+{
+    trace->n_spare_ready = 0;
+    switch (type) {
+    case 'C':
+        on_result(trace, step, slice_of(front.data, front.len == 0 ? 0 : strnlen((const char *)front.data, front.len)));
+        break;
+    case 'I':
+        on_result(trace, step, slice_str("(empty)"));
+        break;
+    case 's':
+        on_result(trace, step, slice_str("(more rows)"));
+        break;
+    case 'V':
+        on_result(trace, step, slice_str(""));
+        break;
+    case 'E':
+        on_error(trace, step, pg_error_field(front, 'C'));
+        break;
+    case '1':
+        on_parsed(trace, step);
+        break;
+    case '2':
+        on_bound(trace, step);
+        break;
+    case '3':
+        on_closed(trace, step);
+        break;
+    case 'G':
+        on_copy_in(trace);
+        break;
+    default: /* The description of the rows completes a Describe, but not a Query. */
+        if (step->kind == STEP_DESCRIBE)
+            drop_oldest(trace);
+        break;
+    }
+}
+
+/* Returns true for a message that needs no step: data, a notice, or an error that closes the connection. */
+static bool needs_no_step(char type, struct slice front)
+{
+    if (type == 'E')
+        return !slice_equal(pg_error_field(front, 'V'), slice_str("ERROR"));
+    return strchr("CIsV123GTn", type) == NULL;
+}
+
 void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int64_t now_us)
 {
+    static const char *const responses[] = {
+        [STEP_QUERY] = "ECIVGT",  [STEP_PARSE] = "E1", [STEP_BIND] = "E2", [STEP_DESCRIBE] = "ETn",
+        [STEP_EXECUTE] = "ECIsG", [STEP_CLOSE] = "E3", [STEP_SYNC] = "E"};
     while (pg_trace_has_backlog(trace))
         pg_trace_step_backlog(trace);
     trace->now_us = now_us;
     if (trace->broken)
         return; /* pg_trace_free reports the pending steps. */
-    switch (type) {
-    case 'C':
-        on_result(trace, slice_of(front.data, front.len == 0 ? 0 : strnlen((const char *)front.data, front.len)));
-        break;
-    case 'I':
-        on_result(trace, slice_str("(empty)"));
-        break;
-    case 's':
-        on_result(trace, slice_str("(more rows)"));
-        break;
-    case 'E':
-        on_error(trace, pg_error_field(front, 'C'));
-        break;
-    case '1':
-        on_parsed(trace);
-        break;
-    case '2':
-        on_bound(trace);
-        break;
-    case '3':
-        on_closed(trace);
-        break;
-    case 'T':
-    case 'n':
-        on_described(trace);
-        break;
-    case 'G':
-        on_copy_in(trace);
-        break;
-    case 'Z':
-        on_ready(trace, front);
-        break;
-    default:
-        break;
-    }
+    const struct step *step = oldest_step(trace);
+    if (type == 'Z')
+        on_ready(trace, step, front);
+    else if (step != NULL && type != '\0' && strchr(responses[step->kind], type) != NULL)
+        on_response(trace, step, type, front);
+    else if (!needs_no_step(type, front))
+        abandon_trace(trace);
 }
 
 /* --- The backlog -------------------------------------------------------------------------------------------------- */
@@ -606,27 +623,42 @@ void pg_trace_end(struct pg_trace *trace, int64_t now_us)
 
 bool pg_trace_has_backlog(const struct pg_trace *trace)
 {
-    return trace->has_ended ? trace->n > 0 || trace->statements.n > 0 : trace->drops_statements;
+    if (trace->has_ended)
+        return trace->n > 0 || trace->portals.n > 0 || trace->statements.n > 0;
+    return trace->n_skipped > 0 || trace->drops_portals || trace->drops_statements;
+}
+
+/* Completes the oldest step without a response. The server may have executed it, so assume that the preceding steps
+ * succeeded. */
+static void finish_oldest(struct pg_trace *trace)
+{
+    const struct step *step = &trace->steps[trace->first];
+    if (step->kind == STEP_PARSE) {
+        on_parsed(trace, step);
+    } else if (step->kind == STEP_BIND) {
+        on_bound(trace, step);
+    } else {
+        if (step->kind == STEP_QUERY || step->kind == STEP_EXECUTE)
+            report_step(trace, step, slice_of(NULL, 0), true);
+        drop_oldest(trace);
+    }
 }
 
 void pg_trace_step_backlog(struct pg_trace *trace)
 {
     CHECK(pg_trace_has_backlog(trace));
-    if (trace->drops_statements || trace->n == 0) {
+    const bool drops_all = trace->has_ended && trace->n == 0;
+    if (trace->n_skipped > 0) {
+        trace->n_skipped--;
+        drop_oldest(trace);
+    } else if (trace->drops_portals || (drops_all && trace->portals.n > 0)) {
+        remove_named(trace, &trace->portals, &trace->portals.items[0]);
+        trace->drops_portals = trace->portals.n > 0;
+    } else if (trace->drops_statements || drops_all) {
         remove_named(trace, &trace->statements, &trace->statements.items[0]);
         trace->drops_statements = trace->statements.n > 0;
-        return;
-    }
-    /* The server may have executed this step. Assume that the preceding steps succeeded. */
-    const struct step *step = &trace->steps[trace->first];
-    if (step->kind == STEP_PARSE) {
-        on_parsed(trace);
-    } else if (step->kind == STEP_BIND) {
-        on_bound(trace);
     } else {
-        if (step->kind == STEP_QUERY || step->kind == STEP_EXECUTE)
-            report_step(trace, step, slice_of(NULL, 0));
-        drop_oldest(trace);
+        finish_oldest(trace);
     }
 }
 
@@ -654,8 +686,8 @@ void pg_trace_free(struct pg_trace *trace, int64_t now_us)
     pg_trace_end(trace, now_us);
     while (pg_trace_has_backlog(trace))
         pg_trace_step_backlog(trace);
-    free_names(trace, &trace->statements);
-    free_names(trace, &trace->portals);
+    free(trace->statements.items);
+    free(trace->portals.items);
     CHECK(trace->stored == 0);
     buf_free(&trace->copy);
     free(trace->steps);
@@ -687,6 +719,8 @@ uint32_t pg_trace_pending(const struct pg_trace *trace)
     uint32_t n = trace->n;
     for (uint32_t i = 0; i < trace->statements.n; i++)
         n += !trace->statements.items[i].text->is_reported;
+    for (uint32_t i = 0; i < trace->portals.n; i++)
+        n += trace->portals.items[i].needs_report;
     return n;
 }
 
@@ -697,6 +731,7 @@ char pg_trace_idle_status(const struct pg_trace *trace)
 
 bool pg_trace_is_at_substitute(struct pg_trace *trace)
 {
+    CHECK(trace->n_skipped == 0);
     const struct step *step = oldest_step(trace);
     return step != NULL && step->is_substitute;
 }

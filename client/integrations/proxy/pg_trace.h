@@ -9,9 +9,10 @@
  * next Sync. A name is therefore bound to a statement only when the server confirms it. Otherwise a client could use a
  * failing step to make the log differ from the executed SQL. https://www.postgresql.org/docs/current/protocol-flow.html
  *
- * Memory is bounded, but no statement runs unreported. A statement that cannot be stored is reported when it is sent,
- * with the result "(sent)". A statement that was only prepared is reported with "(prepared)" when its name is dropped,
- * because other statements can read its SQL on the server and execute it. */
+ * Every SQL text is reported at least once, whatever the server responds. One that has no result of its own gets:
+ * - "(sent)" at once, if it cannot be stored, because memory is bounded.
+ * - "(prepared)" when its statement or portal is dropped. Other statements, such as EXECUTE or FETCH, may have run it.
+ * - "(skipped)" if the server has skipped it after an error. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_PG_TRACE_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_PG_TRACE_H
 
@@ -58,22 +59,23 @@ void pg_trace_keep_values(struct pg_trace *trace);
 void pg_trace_free(struct pg_trace *trace, int64_t now_us);
 /* Adds all pending statements to the backlog, as failed with the result "". No message may follow. */
 void pg_trace_end(struct pg_trace *trace, int64_t now_us);
-/* The end of the connection, or a response that drops all names, can cause thousands of reports. They form a backlog,
- * which the caller can process in steps of at most one report. pg_trace_server and pg_trace_free process all that
- * remains. A step requires a backlog. */
+/* The end of the connection, an error in a pipeline, or a response that drops all names can cause thousands of reports.
+ * They form a backlog, which the caller can process in steps of at most one report. pg_trace_server and pg_trace_free
+ * process all that remains. A step requires a backlog. */
 bool pg_trace_has_backlog(const struct pg_trace *trace);
 void pg_trace_step_backlog(struct pg_trace *trace);
 /* Pass the messages of both sides in order, as pg_frames_feed delivers them. Keep at least PG_TRACE_FRONT_MAX bytes of
  * each client message. `now_us` may come from any monotonic clock. */
 void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint32_t len, int64_t now_us);
-/* Returns false if the client has sent a message that cannot be traced, such as a name longer than PG_TRACE_NAME_MAX.
- * Its latest bytes must then not be forwarded to the server. */
+/* Returns false after a response that matches no step, or a client message that cannot be traced, such as a name longer
+ * than PG_TRACE_NAME_MAX. The session must then be terminated, without forwarding the latest bytes. */
 bool pg_trace_can_follow(const struct pg_trace *trace);
 void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int64_t now_us);
 /* Returns true if the client has so many steps without a response that reading from it should pause until the server
  * responds. */
 bool pg_trace_is_full(const struct pg_trace *trace);
-/* Returns the number of statements that were executed under a name whose SQL was not stored. */
+/* Returns the number of statements that were executed under a name whose SQL was not stored. A response that
+ * matches no step counts as one. */
 uint64_t pg_trace_unseen(const struct pg_trace *trace);
 /* Returns true if a client message of this type can cause a report of its own, by running or by failing. */
 bool pg_trace_can_report(char type);
@@ -86,7 +88,7 @@ char pg_trace_idle_status(const struct pg_trace *trace);
 /* Call it instead of pg_trace_client for a Query ('Q') or Parse ('P') that the caller sends in place of a client's
  * message. The substitute must fail on the server, and is not reported. */
 void pg_trace_substitute(struct pg_trace *trace, char type, int64_t now_us);
-/* Returns true if the server's next response belongs to a substitute. */
+/* Returns true if the server's next response belongs to a substitute. The backlog must be empty. */
 bool pg_trace_is_at_substitute(struct pg_trace *trace);
 
 #endif

@@ -105,6 +105,8 @@ static void on_server_message(void *arg, char type, struct slice front, uint32_t
     if (session->trace == NULL || type == 'D' || type == 'd')
         return; /* The cost of these messages is proportional to their size. */
     pg_trace_server(session->trace, type, front, session->slice_began_us);
+    if (!pg_trace_can_follow(session->trace))
+        session_end_for(session, "the server sent a response that cannot be recorded in the statement log");
     session->from_server.is_stopped = pg_trace_has_backlog(session->trace) || !session_has_time(session);
 }
 
