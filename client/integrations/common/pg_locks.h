@@ -1,8 +1,14 @@
 /* SQL statements that reserve the locks needed to terminate sessions. A user can exhaust PostgreSQL's lock table, after
  * which logins fail and no statement can look up a role. A process that must terminate sessions therefore holds the
- * locks on the catalogs of roles and databases in a transaction that stays open. */
+ * locks on the catalogs of roles and databases in a transaction that stays open.
+ *
+ * Any role can also lock any system view, because some statements lock a relation before they check privileges. These
+ * statements therefore call the functions that the views are based on. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_COMMON_PG_LOCKS_H
 #define LAPSE_CLIENT_INTEGRATIONS_COMMON_PG_LOCKS_H
+
+/* A condition for the rows of pg_lock_status() that concern a system relation. Users' objects have higher OIDs. */
+#define PG_LOCKS_IS_CATALOG "locktype = 'relation' and relation < 16384"
 
 /* Disables the transaction timeouts. Run it before the transaction. */
 extern const char pg_locks_no_timeout[];

@@ -23,8 +23,8 @@ const char pg_prepared_transactions[] =
     "select regexp_replace(format('%L of %I in the database %I', gid, owner, database), '[[:cntrl:]]', '?', 'g')"
     " from pg_catalog.pg_prepared_xacts where owner = any($1::text[]) order by prepared";
 
-const char pg_prepared_max[] = "select setting from pg_catalog.pg_settings where name = 'max_prepared_transactions'"
-                               " and setting <> '0'";
+const char pg_prepared_max[] = "select setting from pg_catalog.pg_show_all_settings()"
+                               " where name = 'max_prepared_transactions' and setting <> '0'";
 
 const char pg_pooler[] =
     "select 'the backend PID differs from the one reported at login, so there is a connection pooler in between'"
@@ -41,4 +41,4 @@ const char pg_fingerprint[] =
     " coalesce(extract(epoch from stats_reset)::text, '-'),"
     " (extract(epoch from pg_postmaster_start_time()) * 1000000)::bigint,"
     " (extract(epoch from clock_timestamp()) * 1000000)::bigint)"
-    " from pg_catalog.pg_control_system(), pg_catalog.pg_stat_archiver";
+    " from pg_catalog.pg_control_system(), pg_catalog.pg_stat_get_archiver()";

@@ -15,6 +15,9 @@
 #define RECONNECT_TIMEOUT_MS 5000
 /* Delay after an attempt has failed. */
 #define RECONNECT_DELAY_MS 500
+/* Time for which a connection may be blocked before that counts as a failure. Maintenance of a catalog is usually
+ * shorter. */
+#define BLOCKED_GRACE_MS 2000
 
 static void drop_connection(struct pg_server *pg_server)
 {
@@ -24,10 +27,28 @@ static void drop_connection(struct pg_server *pg_server)
     pg_server->connection = NULL;
 }
 
+/* Uses the simple protocol, which leaves no snapshot behind. */
+static bool run_script(PGconn *connection, const char *sql)
+{
+    PGresult *result = PQexec(connection, sql);
+    const bool has_succeeded = PQresultStatus(result) == PGRES_COMMAND_OK;
+    PQclear(result);
+    return has_succeeded;
+}
+
 /* Reserves the locks, as explained in client/integrations/common/pg_locks.h. */
 static bool keep_locks(struct pg_server *pg_server, struct lapse_error *error)
 {
-    static const char *const steps[] = {pg_locks_no_timeout, "begin", pg_locks_acquire};
+    /* A user can make the server discard its caches. Parsing and planning any statement then read these catalogs. The
+     * subqueries keep the joins small. */
+    static const char lock_parser_catalogs[] =
+        "select (select 1 from pg_class, pg_attribute, pg_index, pg_namespace),"
+        " (select 1 from pg_am, pg_amop, pg_amproc, pg_opclass, pg_opfamily),"
+        " (select 1 from pg_type, pg_cast, pg_collation, pg_range),"
+        " (select 1 from pg_proc, pg_operator, pg_aggregate, pg_language) limit 0";
+    /* An error releases only the locks that were acquired after the savepoint. */
+    static const char *const steps[] = {pg_locks_no_timeout, "begin", pg_locks_acquire, lock_parser_catalogs,
+                                        "savepoint reserved"};
     pg_server->keeps_locks = true;
     for (size_t i = 0; i < ARRAY_LEN(steps) && pg_server->keeps_locks; i++)
         pg_server->keeps_locks =
@@ -37,13 +58,10 @@ static bool keep_locks(struct pg_server *pg_server, struct lapse_error *error)
 
 /* If the lock table is full, the connection keeps working without the locks while the roles remain in its catalog
  * cache. */
-static void renew_locks(struct pg_server *pg_server)
+static void renew_locks(struct pg_server *pg_server, struct lapse_error *error)
 {
-    struct lapse_error ignored;
-    lapse_result result = server_query_value(pg_server->connection, "rollback", NULL, 0, NULL, 0, &ignored);
-    if (lapse_is_ok(result) && !keep_locks(pg_server, &ignored))
-        result = server_query_value(pg_server->connection, "rollback", NULL, 0, NULL, 0, &ignored);
-    if (!lapse_is_ok(result))
+    if (!run_script(pg_server->connection, "rollback") ||
+        (!keep_locks(pg_server, error) && !run_script(pg_server->connection, "rollback")))
         drop_connection(pg_server);
 }
 
@@ -64,21 +82,11 @@ bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *c
         pg_server->running_ms = sent_ms;
         return true;
     }
-    if (result.code != LAPSE_RESOURCE_EXHAUSTED)
-        /* Keep the connection if the server is out of memory, because the server would reject a new connection. */
+    /* Keep the connection if the server is out of memory or locked, because a new connection would fail. */
+    if (result.code != LAPSE_RESOURCE_EXHAUSTED ||
+        (pg_server->keeps_locks && !run_script(pg_server->connection, "rollback to reserved")))
         drop_connection(pg_server);
-    else if (pg_server->keeps_locks)
-        renew_locks(pg_server);
     return false;
-}
-
-/* Uses the simple protocol, which leaves no snapshot behind. */
-static bool run_script(PGconn *connection, const char *sql)
-{
-    PGresult *result = PQexec(connection, sql);
-    const bool has_succeeded = PQresultStatus(result) == PGRES_COMMAND_OK;
-    PQclear(result);
-    return has_succeeded;
 }
 
 bool pg_server_try(struct pg_server *pg_server, const char *sql)
@@ -94,22 +102,51 @@ bool pg_server_try(struct pg_server *pg_server, const char *sql)
     return has_succeeded;
 }
 
-void pg_servers_yield_locks(struct pg_servers *pg_servers)
+/* Returns true if `terminate` has accepted a backend that holds or awaits an exclusive lock on a system relation or on
+ * a database. 1262 is the OID of pg_database, and every NOTIFY locks the object 0 of that catalog. */
+static bool terminate_lockers(struct pg_server *pg_server, pg_lockers_cb terminate, void *arg)
 {
-    char pid[16];
-    struct lapse_error error;
+    static const char sql[] =
+        "select string_agg(pid::text, ' ') from (select pid from pg_lock_status() where mode = 'AccessExclusiveLock'"
+        " and (" PG_LOCKS_IS_CATALOG " or locktype = 'object' and classid = 1262 and objid <> 0) limit 1000) lockers";
+    char pids[1000 * 12];
+    struct lapse_error ignored;
+    return pg_server_query(pg_server, sql, NULL, 0, pids, sizeof pids, &ignored) && terminate(arg, pg_server, pids);
+}
+
+static void manage_locks(struct pg_server *pg_server, pg_lockers_cb terminate, void *arg)
+{
+    char waiter[16] = "";
+    const bool has_checked =
+        pg_server_query(pg_server, pg_locks_find_waiter, NULL, 0, waiter, sizeof waiter, &pg_server->blocked_error);
+    const bool needs_renewal = !has_checked || waiter[0] != '\0' || !pg_server->keeps_locks;
+    /* The search for lockers comes last, because a renewal would pass the reserved locks to them. */
+    if (!terminate_lockers(pg_server, terminate, arg) && needs_renewal && pg_server->connection != NULL)
+        renew_locks(pg_server, &pg_server->blocked_error);
+    if (pg_server->keeps_locks)
+        pg_server->blocked_ms = 0;
+    else if (pg_server->blocked_ms == 0)
+        pg_server->blocked_ms = clock_boot_ms();
+    if (pg_server->connection != NULL)
+        (void)run_script(pg_server->connection, "select"); /* This releases the last statement's snapshot. */
+}
+
+void pg_servers_manage_locks(struct pg_servers *pg_servers, pg_lockers_cb terminate, void *arg)
+{
     if (clock_boot_ms() < pg_servers->yield_ms)
         return;
+    for (int i = 0; i < PG_SERVERS_MAX; i++)
+        if (pg_servers->items[i].connection != NULL)
+            manage_locks(&pg_servers->items[i], terminate, arg);
     pg_servers->yield_ms = clock_boot_ms() + PG_LOCKS_YIELD_MS;
-    for (int i = 0; i < PG_SERVERS_MAX; i++) {
-        struct pg_server *pg_server = &pg_servers->items[i];
-        if (pg_server_query(pg_server, pg_locks_find_waiter, NULL, 0, pid, sizeof pid, &error) &&
-            (pid[0] != '\0' || !pg_server->keeps_locks))
-            renew_locks(pg_server);
-        if (pg_server->connection != NULL)
-            PQclear(
-                PQexec(pg_server->connection, "select")); /* Use the simple protocol, which releases the snapshot. */
-    }
+}
+
+bool pg_server_is_blocked(const struct pg_server *pg_server, struct lapse_error *error)
+{
+    if (pg_server->blocked_ms == 0 || clock_boot_ms() < pg_server->blocked_ms + BLOCKED_GRACE_MS)
+        return false;
+    *error = pg_server->blocked_error;
+    return true;
 }
 
 /* Returns false if the server has closed the connection. An idle connection detects that only when it is polled. */
@@ -141,9 +178,11 @@ static bool find_problem(struct pg_server *pg_server, const struct proxy_databas
     }
     if (!proxy_database_is_local(database))
         return false;
-    if (pg_server_query(pg_server, over_network, NULL, 0, fault, sizeof fault, error) && fault[0] != '\0')
+    if (!pg_server_query(pg_server, over_network, NULL, 0, fault, sizeof fault, error))
+        return true;
+    if (fault[0] != '\0')
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "%s", fault);
-    return pg_server->connection == NULL || fault[0] != '\0';
+    return fault[0] != '\0';
 }
 
 static bool identify_server(struct pg_server *pg_server, struct lapse_error *error)

@@ -26,7 +26,9 @@ struct pg_server {
     uint32_t n;       /* Number of sessions on this server, which the caller maintains. */
     PGconn *reconnecting; /* Reconnection attempt in progress, or NULL. */
     PostgresPollingStatusType step;
-    int64_t lost_ms, again_ms; /* When the connection was lost, and when `reconnecting` times out. */
+    int64_t lost_ms, again_ms;        /* When the connection was lost, and when `reconnecting` times out. */
+    int64_t blocked_ms;               /* Since when the connection has been unable to reserve its locks, or 0. */
+    struct lapse_error blocked_error; /* The reason for `blocked_ms`. */
 };
 
 struct pg_servers {
@@ -45,16 +47,21 @@ void pg_servers_refresh_current(struct pg_servers *pg_servers);
  * servers. Servers without sessions are dropped. Returns true if it must be called again soon. */
 bool pg_servers_reconnect(struct pg_servers *pg_servers);
 
-/* Releases and reacquires the reserved locks (pg_locks.h) if another session is waiting for them. Call it
- * periodically. */
-void pg_servers_yield_locks(struct pg_servers *pg_servers);
+/* Receives the space-separated PIDs of the backends that hold or await an exclusive lock on a system catalog. Returns
+ * true if it will terminate one of them. */
+typedef bool (*pg_lockers_cb)(void *arg, const struct pg_server *pg_server, const char *pids);
+/* Releases and reacquires the reserved locks (pg_locks.h) if another session is waiting for them, unless `terminate`
+ * returns true. Call it periodically. */
+void pg_servers_manage_locks(struct pg_servers *pg_servers, pg_lockers_cb terminate, void *arg);
+/* Returns true, and sets `error`, if the connection has been unable to reserve its locks for some seconds. */
+bool pg_server_is_blocked(const struct pg_server *pg_server, struct lapse_error *error);
 
 /* Renames the connections after the proxy has exited, so that the next proxy does not mistake this watchdog for one
  * that supervises sessions. */
 void pg_servers_rename(struct pg_servers *pg_servers);
 
 /* Runs one statement and copies the first value of its result. On failure, returns false and sets `error`. The
- * connection is then dropped, unless the server has only run out of a resource. */
+ * connection is then dropped, unless the server has only run out of a resource or a lock has timed out. */
 bool pg_server_query(struct pg_server *pg_server, const char *sql, const char *const *parameters, int n, char *value,
                      size_t size, struct lapse_error *error);
 

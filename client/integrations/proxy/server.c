@@ -20,6 +20,7 @@
 #define RESOLVE_TIMEOUT_MS 250
 /* Upper bound for the list of all addresses of a database's servers. */
 #define LIST_BYTES_MAX (AGENT_PATH_SIZE * LIMIT_RESOLVER_ADDRESSES * RESOLVER_ADDRESS_SIZE)
+#define SQLSTATE_LOCK_TIMEOUT "55P03"
 
 struct parameters {
     const char *names[24], *values[24];
@@ -117,10 +118,11 @@ static void add_address(struct parameters *parameters, const struct proxy_databa
 /* Settings for the proxy's own connections. They override those of the database and the role, which are meant for
  * users. A serializable transaction may wait for other transactions before a SELECT starts, and a COMMIT may wait for a
  * standby that is down. The TCP timeouts make the server drop the watchdog of a dead host, which scans would wait
- * for. */
+ * for. The lock timeout keeps one blocked statement from delaying all terminations. It is below the default
+ * deadlock_timeout, so that the proxy's statement fails in a deadlock, and not an administrator's. */
 static const struct proxy_setting own_settings[] = {{"search_path", "pg_catalog"},
                                                     {"statement_timeout", "0"},
-                                                    {"lock_timeout", "0"},
+                                                    {"lock_timeout", "500ms"},
                                                     {"idle_session_timeout", "0"},
                                                     {"idle_in_transaction_session_timeout", "0"},
                                                     {"default_transaction_isolation", "read committed"},
@@ -221,6 +223,9 @@ lapse_result server_query_value(PGconn *connection, const char *sql, const char 
     if (!ok && has_run_out)
         result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the database server has insufficient resources: %s",
                             PQresultErrorField(pg_result, PG_DIAG_MESSAGE_PRIMARY));
+    else if (sqlstate != NULL && strcmp(sqlstate, SQLSTATE_LOCK_TIMEOUT) == 0)
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                            "another session has locked a system catalog; find that session in pg_locks");
     if (ok && size > 0)
         (void)snprintf(value, size, "%s", PQntuples(pg_result) > 0 ? PQgetvalue(pg_result, 0, 0) : "");
     PQclear(pg_result);

@@ -27,6 +27,8 @@
 #define DEADLINE_TOLERANCE_MS 250
 /* Time after which the connection of a terminated session is closed if the server does not respond on it. */
 #define CLOSE_TIMEOUT_MS 10000
+/* Time after which the proxy closes the connection of a backend that the watchdog has not terminated. */
+#define TERMINATE_GRACE_MS 2000
 
 void session_finish(struct proxy_session *session)
 {
@@ -43,7 +45,14 @@ void session_end_backend(struct proxy_session *session)
 {
     watchdog_send(session->upstream->watchdog,
                   &(struct watchdog_command){.kind = WATCHDOG_TERMINATE, .session = session});
-    session->end_at_ms = clock_boot_ms() + 1000;
+    const int64_t now_ms = clock_boot_ms();
+    session->end_at_ms = now_ms + 1000;
+    if (session->close_at_ms == 0)
+        session->close_at_ms = now_ms + TERMINATE_GRACE_MS;
+    /* The watchdog may be blocked. A backend usually exits without its client, but only the watchdog verifies that.
+     * Closing with an error discards the queued statements. */
+    if (now_ms >= session->close_at_ms && session->server != NULL)
+        stream_close(session->server, &(struct lapse_error){.code = LAPSE_UNAVAILABLE});
 }
 
 void session_end_for(struct proxy_session *session, const char *reason)
@@ -223,6 +232,10 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
         on_unseen(session, reason);
     } else if (report == WATCHDOG_CANCELLED) {
         session_on_cancelled(session);
+    } else if (report == WATCHDOG_BLOCKING) {
+        log_warn("terminating a session that locks a system catalog", LOG_STR("grant", session->grant),
+                 LOG_STR("subject", session->subject), LOG_STR("session", session->id));
+        session_end_for(session, reason);
     } else if (report == WATCHDOG_LOST) {
         on_lost(session, reason);
     } else if (report == WATCHDOG_ABANDONED) {

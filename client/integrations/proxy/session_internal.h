@@ -122,6 +122,7 @@ struct proxy_session {
     bool may_prepare;                 /* WATCHDOG_MAY_PREPARE has been sent. */
     bool replaces_error;              /* The server's last message is the error of a substitute. */
     int64_t end_at_ms;                /* ENDING: when the next WATCHDOG_TERMINATE is sent. */
+    int64_t close_at_ms;              /* When the proxy closes `server`; 0 before the first WATCHDOG_TERMINATE. */
 
     /* Scheduling, from OPEN on. */
     struct session_input requests, responses; /* The input from the client and from the server. */

@@ -1,6 +1,7 @@
 /* The state OPEN: relays data between client and server, and logs statements. */
 #include <fcntl.h>
 #include <strings.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -243,8 +244,10 @@ static void begin_lines(struct proxy_session *session)
     buf_free(&text);
 }
 
+/* The shutdown suppresses libpq's Terminate, which the server could read as the rest of an incomplete message. */
 static void finish_connection(void *connection)
 {
+    (void)shutdown(PQsocket(connection), SHUT_RDWR);
     PQfinish(connection);
 }
 

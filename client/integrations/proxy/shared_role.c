@@ -35,13 +35,13 @@ static const char inspect_session[] =
     "  where rolname" IS "current_user),"
     " (select pg_catalog.floor(extract(epoch from backend_start))"
     "  from pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))"
-    " from pg_catalog.pg_settings";
+    " from pg_catalog.pg_show_all_settings()";
 
 /* Lists the settings that a session of the role $1 may have changed for that role. Each row has the value that applies
  * without the change, or NULL if this query cannot determine that value. */
 static const char values_without_role[] =
     "select distinct split_part(c, '=', 1), p.reset_val from pg_db_role_setting s join pg_roles r on r.oid = s.setrole,"
-    " unnest(s.setconfig) c left join pg_settings p on p.name = split_part(c, '=', 1)"
+    " unnest(s.setconfig) c left join pg_show_all_settings() p on p.name = split_part(c, '=', 1)"
     " where r.rolname = $1 and (p.context = 'user' or starts_with(c, 'plpgsql.extra'))";
 
 /* PL/pgSQL's settings can be reset only in a session that has loaded it. */

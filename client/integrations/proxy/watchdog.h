@@ -42,6 +42,8 @@ enum watchdog_report_kind {
     /* The session's server was replaced and is unreachable, as `reason` explains. The watchdog no longer tracks the
      * session. */
     WATCHDOG_ABANDONED,
+    /* The watchdog terminates the backend, because it blocks other sessions. `reason` is for the user. */
+    WATCHDOG_BLOCKING,
     WATCHDOG_CANCELLED, /* The backend has been signalled, or the server is unreachable. */
     WATCHDOG_GONE       /* Nothing of the session remains on the server. The watchdog no longer tracks it. */
 };

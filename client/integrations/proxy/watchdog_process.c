@@ -204,7 +204,7 @@ static void find_new_on(struct state *state, int pg_server)
 {
     static const char sql[] =
         "select string_agg(concat_ws(' ', a.pid, a.usesysid, extract(epoch from clock_timestamp()), t.id), ' ')"
-        " from pg_stat_activity a"
+        " from pg_stat_get_activity(null) a"
         " join unnest($1::int[], $2::text[]) as t(pid, id) on a.pid = t.pid and right(a.application_name, 16) = t.id";
     static char value[BATCH * 72];
     struct lapse_error error;
@@ -258,9 +258,11 @@ static void find_new_backends(struct state *state)
         if (state->pg_servers.items[state->pg_servers.current].connection != NULL)
             find_new_on(state, state->pg_servers.current);
     }
+    const struct pg_server *current = &state->pg_servers.items[state->pg_servers.current];
     for (uint32_t i = 0; i < state->n; i++)
         if ((state->backends[i].intents & INTENT_FIND) != 0)
-            drop_backend(state, &state->backends[i], WATCHDOG_UNSEEN, reason);
+            drop_backend(state, &state->backends[i], WATCHDOG_UNSEEN,
+                         current->blocked_ms != 0 ? current->blocked_error.message : reason);
     remove_dropped(state);
 }
 
@@ -324,7 +326,7 @@ static bool is_listed(const char *pids, int pid)
 static void terminate_on(struct state *state, int at)
 {
     static const char sql[] =
-        "select string_agg(a.pid::text, ' '), count(pg_terminate_backend(a.pid)) from pg_stat_activity a"
+        "select string_agg(a.pid::text, ' '), count(pg_terminate_backend(a.pid)) from pg_stat_get_activity(null) a"
         " join unnest($1::int[], $2::oid[]) as t(pid, role) on a.pid = t.pid and a.usesysid = t.role";
     static char still[BATCH * 12];
     struct pg_server *pg_server = &state->pg_servers.items[at];
@@ -394,11 +396,28 @@ static void terminate_backends(struct state *state)
     state->again_ms = clock_boot_ms() + (ends_soon(state) ? SOON_MS : RETRY_MS);
 }
 
+/* A pg_lockers_cb that marks only this proxy's sessions, because other backends may belong to an administrator. */
+static bool mark_lockers(void *arg, const struct pg_server *pg_server, const char *pids)
+{
+    struct state *state = arg;
+    bool has_marked = false;
+    for (struct backend *backend = state->backends; backend != ARRAY_END(state->backends, state->n); backend++) {
+        if (server_of(state, backend) != pg_server || !is_listed(pids, backend->pid))
+            continue;
+        if ((backend->intents & INTENT_TERMINATE) == 0)
+            queue_report(state, WATCHDOG_BLOCKING, backend->session,
+                         "the session requested an exclusive lock on a system catalog, which blocks other users");
+        backend->intents |= INTENT_TERMINATE;
+        has_marked = true;
+    }
+    return has_marked;
+}
+
 /* Cancels statements in batches. This runs after the terminations. */
 static void cancel_statements(struct state *state)
 {
     static const char sql[] =
-        "select count(pg_cancel_backend(a.pid)) from pg_stat_activity a"
+        "select count(pg_cancel_backend(a.pid)) from pg_stat_get_activity(null) a"
         " join unnest($1::int[], $2::oid[]) as t(pid, role) on a.pid = t.pid and a.usesysid = t.role";
     char value[16];
     struct lapse_error error;
@@ -470,8 +489,9 @@ static void connect_to_server(struct state *state)
     bool ready = lapse_is_ok(pg_servers_connect(&state->pg_servers, &error));
     struct pg_server *pg_server = &state->pg_servers.items[state->pg_servers.current];
     state->searches = pg_servers_reconnect(&state->pg_servers);
-    pg_servers_yield_locks(&state->pg_servers);
     clear_stale_pids(state);
+    pg_servers_manage_locks(&state->pg_servers, mark_lockers, state);
+    ready = ready && !pg_server_is_blocked(pg_server, &error);
     if (ready)
         check_standbys(state, pg_server);
     const char *now = ready ? state->standbys : error.message;
