@@ -119,10 +119,16 @@ struct proxy_session {
     bool has_substitutes;             /* The server may not have responded to all substitutes for refused messages. */
     uint32_t n_substitutes;           /* Number of substitutes since the last admitted statement. */
     bool has_savepoint;               /* The open transaction may have a savepoint. */
-    bool may_prepare;                 /* WATCHDOG_MAY_PREPARE has been sent. */
     bool replaces_error;              /* The server's last message is the error of a substitute. */
     int64_t end_at_ms;                /* ENDING: when the next WATCHDOG_TERMINATE is sent. */
     int64_t close_at_ms;              /* When the proxy closes `server`; 0 before the first WATCHDOG_TERMINATE. */
+
+    /* Prepared transactions. */
+    bool may_prepare;        /* WATCHDOG_MAY_PREPARE is in effect. */
+    bool has_prepared;       /* The server has confirmed a PREPARE TRANSACTION. */
+    bool has_parsed_prepare; /* A Parse contained these words, so any Execute may run that command. */
+    bool awaits_sync;        /* No message that causes a ReadyForQuery has followed the last Execute. */
+    int64_t n_ready_due;     /* Without `trace`: an upper bound for the outstanding ReadyForQuery messages. */
 
     /* Scheduling, from OPEN on. */
     struct session_input requests, responses; /* The input from the client and from the server. */

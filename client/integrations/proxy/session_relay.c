@@ -71,13 +71,32 @@ static bool contains_prepare_transaction(struct slice sql)
     return false;
 }
 
+static void set_may_prepare(struct proxy_session *session, bool may_prepare)
+{
+    const struct watchdog_command command = {.kind = may_prepare ? WATCHDOG_MAY_PREPARE : WATCHDOG_NOT_PREPARED,
+                                             .session = session};
+    if (session->may_prepare != may_prepare && watchdog_send(session->upstream->watchdog, &command))
+        session->may_prepare = may_prepare;
+}
+
 void session_on_client_message(void *arg, char type, struct slice front, uint32_t len)
 {
     struct proxy_session *session = arg;
     (void)len;
-    if ((type == 'Q' || type == 'P') && !session->may_prepare && contains_prepare_transaction(front))
-        session->may_prepare = watchdog_send(
-            session->upstream->watchdog, &(struct watchdog_command){.kind = WATCHDOG_MAY_PREPARE, .session = session});
+    const bool causes_ready = type == 'Q' || type == 'F' || type == 'S';
+    session->n_ready_due += causes_ready;
+    session->awaits_sync = type == 'E' || (session->awaits_sync && !causes_ready);
+    session->has_parsed_prepare |= type == 'P' && contains_prepare_transaction(front);
+    if ((type == 'E' && session->has_parsed_prepare) || (type == 'Q' && contains_prepare_transaction(front)))
+        set_may_prepare(session, true);
+}
+
+/* Returns true if the server has responded to all of the session's statements. */
+static bool is_idle(const struct proxy_session *session)
+{
+    if (session->trace != NULL)
+        return pg_trace_idle_status(session->trace) != '\0';
+    return session->n_ready_due == 0 && !session->awaits_sync;
 }
 
 size_t session_relay_requests(struct proxy_session *session, struct slice bytes)
@@ -95,9 +114,12 @@ static void on_server_message(void *arg, char type, struct slice front, uint32_t
 {
     struct proxy_session *session = arg;
     (void)len;
-    if (type == 'C' && slice_starts_with(front, slice_str("PREPARE TRANSACTION")))
+    if (type == 'C' && slice_starts_with(front, slice_str("PREPARE TRANSACTION"))) {
+        session->has_prepared = true;
         watchdog_send(session->upstream->watchdog,
                       &(struct watchdog_command){.kind = WATCHDOG_MARK_PREPARED, .session = session});
+    }
+    session->n_ready_due -= type == 'Z';
     if (type == 'C' && slice_starts_with(front, slice_str("SAVEPOINT")))
         session->has_savepoint = true;
     else if (type == 'Z' && slice_equal(front, slice_str("I")))
@@ -161,6 +183,8 @@ size_t session_relay_responses(struct proxy_session *session, struct slice bytes
         session->has_substitutes &= pg_trace_idle_status(session->trace) == '\0';
         statement_lines_limit_reserved(session->lines, pg_trace_pending(session->trace));
     }
+    if (!session->has_prepared && is_idle(session))
+        set_may_prepare(session, false);
     if (session->held.len == 0)
         buf_free(&session->held); /* an idle session holds no buffer */
     return used;

@@ -70,6 +70,7 @@ enum watchdog_command_kind {
     /* The session has sent a statement that may prepare a transaction. The server can list that transaction long before
      * it responds, for example while it waits for a synchronous standby. */
     WATCHDOG_MAY_PREPARE,
+    WATCHDOG_NOT_PREPARED,  /* The server has responded to these statements, and none has prepared a transaction. */
     WATCHDOG_CANCEL,        /* Cancel only the running statement. CANCELLED follows. */
     WATCHDOG_MARK_PREPARED, /* The session has prepared a transaction, which would outlive the session. */
     WATCHDOG_SET_DEADLINE,  /* Terminate this session at `until_ms`. */

@@ -513,6 +513,7 @@ static unsigned apply_command(struct state *state, const struct watchdog_command
                                        [WATCHDOG_CHECK_REMNANTS] = INTENT_CLEAN_UP,
                                        [WATCHDOG_CANCEL] = INTENT_CANCEL,
                                        [WATCHDOG_MAY_PREPARE] = 0,
+                                       [WATCHDOG_NOT_PREPARED] = 0,
                                        [WATCHDOG_MARK_PREPARED] = 0,
                                        [WATCHDOG_SET_DEADLINE] = 0,
                                        [WATCHDOG_ALLOW] = 0,
@@ -535,8 +536,8 @@ static unsigned apply_command(struct state *state, const struct watchdog_command
     } else {
         backend->intents |= intents[command->kind];
     }
-    if (command->kind == WATCHDOG_MAY_PREPARE)
-        backend->may_prepare = true;
+    if (command->kind == WATCHDOG_MAY_PREPARE || command->kind == WATCHDOG_NOT_PREPARED)
+        backend->may_prepare = command->kind == WATCHDOG_MAY_PREPARE;
     if (command->kind == WATCHDOG_MARK_PREPARED)
         backend->prepared = true;
     if (command->kind == WATCHDOG_SET_DEADLINE)
