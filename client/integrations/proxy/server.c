@@ -1,6 +1,8 @@
 #include "client/integrations/proxy/server.h"
 
 #include <ctype.h>
+#include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -11,7 +13,8 @@
 #include "net/host_port.h"
 #include "net/resolver.h"
 
-#define CONNECT_TIMEOUT_S "5"
+/* Timeout for each step of a login at one address. */
+#define CONNECT_TIMEOUT_MS 5000
 /* A dead server or network is detected within TCP_TIMEOUT_MS. On an idle connection, that time starts after
  * TCP_SILENCE_S. A session's connection has these timeouts only during its login. */
 #define TCP_TIMEOUT_MS "10000"
@@ -84,6 +87,26 @@ static void split_socket(const char *server, struct address *address)
     append_item(&address->ports, true, slice_str(name + strlen("/.s.PGSQL.")));
 }
 
+/* Removes the first item of a list that add_list has completed. Returns true if it is empty or equals `value`. */
+static bool remove_item(struct buf *list, const char *value)
+{
+    const size_t len = strcspn((const char *)list->data, ",");
+    const bool is_match = len == 0 || slice_equal(slice_of(list->data, len), slice_str(value));
+    buf_consume(list, len + (list->data[len] == ','));
+    return is_match;
+}
+
+/* Removes the addresses that `connection` has tried. Returns false if none remains. */
+static bool remove_tried(struct address *address, const PGconn *connection)
+{
+    for (bool is_current = false; !is_current && *address->hosts.data != '\0';) {
+        is_current = remove_item(&address->hosts, PQhost(connection));
+        is_current &= remove_item(&address->numeric_hosts, PQhostaddr(connection));
+        is_current &= remove_item(&address->ports, PQport(connection));
+    }
+    return *address->hosts.data != '\0';
+}
+
 static void add_list(struct parameters *parameters, const char *name, struct buf *list)
 {
     CHECK(lapse_is_ok(buf_append(list, "", 1)));
@@ -153,10 +176,37 @@ static lapse_result convert_error(const char *message, struct lapse_error *error
     return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", line);
 }
 
-typedef PGconn *(*connect_cb)(const char *const *names, const char *const *values, int expand);
+/* libpq would print notices to the proxy's log, and a client's settings determine their number and content. */
+static void ignore_notice(void *arg, const char *message)
+{
+    (void)arg, (void)message;
+}
 
-static PGconn *open_connection(const struct proxy_database *database, const struct server_login *login,
-                               connect_cb connect)
+static PGconn *start_connection(const struct parameters *parameters)
+{
+    PGconn *connection = PQconnectStartParams(parameters->names, parameters->values, 0);
+    CHECK(connection != NULL);
+    (void)PQsetNoticeProcessor(connection, ignore_notice, NULL);
+    return connection;
+}
+
+/* Waits until the login has succeeded or failed, and returns false after a timeout. PQconnectdbParams does the same,
+ * but prints the notices that arrive during the login. */
+static bool wait_for_login(PGconn *connection)
+{
+    PostgresPollingStatusType step = PGRES_POLLING_WRITING;
+    while (step != PGRES_POLLING_OK && PQstatus(connection) != CONNECTION_BAD) {
+        struct pollfd file = {.fd = PQsocket(connection), .events = step == PGRES_POLLING_READING ? POLLIN : POLLOUT};
+        const int n_ready = poll(&file, 1, CONNECT_TIMEOUT_MS);
+        if (n_ready > 0)
+            step = PQconnectPoll(connection);
+        else if (n_ready == 0 || errno != EINTR)
+            return false;
+    }
+    return true;
+}
+
+static PGconn *open_connection(const struct proxy_database *database, const struct server_login *login, bool waits)
 {
     struct parameters parameters = {.n = 0};
     struct address address;
@@ -183,9 +233,13 @@ static PGconn *open_connection(const struct proxy_database *database, const stru
     add_parameter(&parameters, "dbname", database->database);
     add_parameter(&parameters, "application_name", login->application);
     add_parameter(&parameters, "options", (const char *)options.data);
-    add_parameter(&parameters, "connect_timeout", CONNECT_TIMEOUT_S);
     add_parameter(&parameters, "gssencmode", "disable");
-    PGconn *made = connect(parameters.names, parameters.values, 0);
+    PGconn *made = start_connection(&parameters);
+    /* `parameters` refers to the lists in `address`, which shrink in place. */
+    while (waits && !wait_for_login(made) && remove_tried(&address, made)) {
+        PQfinish(made);
+        made = start_connection(&parameters);
+    }
     buf_free(&options);
     buf_free(&address.hosts);
     buf_free(&address.numeric_hosts);
@@ -196,19 +250,23 @@ static PGconn *open_connection(const struct proxy_database *database, const stru
 lapse_result server_connect(const struct proxy_database *database, const struct server_login *login,
                             PGconn **connection, struct lapse_error *error)
 {
-    PGconn *made = open_connection(database, login, PQconnectdbParams);
+    PGconn *made = open_connection(database, login, true);
     if (PQstatus(made) == CONNECTION_OK) {
         *connection = made;
         return lapse_ok();
     }
-    lapse_result result = convert_error(made == NULL ? "out of memory" : PQerrorMessage(made), error);
+    lapse_result result =
+        PQstatus(made) == CONNECTION_BAD
+            ? convert_error(PQerrorMessage(made), error)
+            : lapse_fail(error, LAPSE_UNAVAILABLE, "connection to server at \"%s\", port %s failed: timeout expired",
+                         PQhost(made), PQport(made));
     PQfinish(made);
     return result;
 }
 
 PGconn *server_begin(const struct proxy_database *database, const struct server_login *login)
 {
-    return open_connection(database, login, PQconnectStartParams);
+    return open_connection(database, login, false);
 }
 
 lapse_result server_query_value(PGconn *connection, const char *sql, const char *const *parameters, int n, char *value,
