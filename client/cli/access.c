@@ -111,6 +111,12 @@ void access_interrupt(void)
         fputc('\n', stderr);
 }
 
+/* Returns true if the grant has no uses left, but stays active because the session of its last use is open. */
+static bool is_in_last_use(const struct cli_access *access, const struct lapse_decision *decision)
+{
+    return access->connects && strcmp(decision->verdict, "USED_UP") == 0;
+}
+
 static lapse_result check_access(struct cli_access *access, uint32_t timeout_ms, struct lapse_decision *decision,
                                  struct lapse_error *error)
 {
@@ -155,7 +161,7 @@ bool access_holds(struct cli_access *access)
                 &(struct lapse_grant){0});
         return holds;
     }
-    bool allowed = decision.allowed;
+    bool allowed = decision.allowed || is_in_last_use(access, &decision);
     if (!allowed)
         print_access_ended(access, decision.verdict, &decision.grant);
     lapse_decision_free(&decision);
@@ -266,6 +272,27 @@ static int wait_for_decision(struct cli_access *access)
     return code;
 }
 
+/* Returns the highest use limit of the rule that the request will match, or 0 if it has none or cannot be previewed. */
+static uint32_t preview_use_limit(const struct cli_access *access)
+{
+    const struct cli *cli = access->cli;
+    const struct lapse_preview_item item = {access->resource, access->actions[0]};
+    const struct lapse_preview_args args = {.items = &item, .n_items = 1};
+    struct lapse_preview preview;
+    struct lapse_error ignored;
+    if (cli_given(cli, "policy") || cli_given(cli, "break-glass") ||
+        !lapse_is_ok(lapse_preview(cli->client, &args, cli->timeout_ms, &preview, &ignored)))
+        return 0;
+    const struct lapse_access_preview *rule = preview.previews;
+    const bool applies = preview.n_previews == 1 &&
+                         (rule->availability == LAPSE_AVAILABILITY_AUTOMATIC ||
+                          rule->availability == LAPSE_AVAILABILITY_NEEDS_APPROVAL) &&
+                         (rule->max_duration_ms == 0 || cli_number(cli, "duration") <= rule->max_duration_ms);
+    const uint32_t max_uses = applies ? rule->max_uses : 0;
+    lapse_preview_free(&preview);
+    return max_uses;
+}
+
 static lapse_result request_grant(struct cli_access *access, struct lapse_error *error)
 {
     const struct cli *cli = access->cli;
@@ -273,17 +300,22 @@ static lapse_result request_grant(struct cli_access *access, struct lapse_error 
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "you have no access to %s yet; to request it, add --duration DURATION --reason TEXT",
                           access->resource);
-    const struct lapse_request_args args = {.resource = access->resource,
-                                            .actions = (const char *const *)access->actions,
-                                            .n_actions = access->n_actions,
-                                            .duration_ms = cli_number(cli, "duration"),
-                                            .justification = cli_text(cli, "reason"),
-                                            .ticket = cli_text(cli, "ticket"),
-                                            .policy = cli_text(cli, "policy"),
-                                            .break_glass = cli_given(cli, "break-glass"),
-                                            .binding = {.spiffe_id = access->identity}};
+    struct lapse_request_args args = {.resource = access->resource,
+                                      .actions = (const char *const *)access->actions,
+                                      .n_actions = access->n_actions,
+                                      .duration_ms = cli_number(cli, "duration"),
+                                      .justification = cli_text(cli, "reason"),
+                                      .ticket = cli_text(cli, "ticket"),
+                                      .policy = cli_text(cli, "policy"),
+                                      .break_glass = cli_given(cli, "break-glass"),
+                                      .max_uses = access->connects ? preview_use_limit(access) : 0,
+                                      .binding = {.spiffe_id = access->identity}};
     struct lapse_mutation done;
     lapse_result result = lapse_request(cli->client, &args, cli->timeout_ms, &done, error);
+    if (access->connects && result.code == LAPSE_FAILED_PRECONDITION && strstr(error->message, "max_uses") != NULL) {
+        args.max_uses = 1; /* The preview did not cover this rule, but every use limit allows one use. */
+        result = lapse_request(cli->client, &args, cli->timeout_ms, &done, error);
+    }
     if (!lapse_is_ok(result))
         return result;
     (void)snprintf(access->grant_id, sizeof access->grant_id, "%s", done.grant.id);
@@ -365,7 +397,7 @@ static int parse_actions(struct cli_access *access, bool connects)
 int access_begin(struct cli *cli, const char *resource, bool connects, struct cli_access *access)
 {
     struct lapse_error error;
-    *access = (struct cli_access){.cli = cli, .resource = resource};
+    *access = (struct cli_access){.cli = cli, .resource = resource, .connects = connects};
     int code = parse_actions(access, connects);
     if (code != CLI_OK)
         return code;

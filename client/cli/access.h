@@ -18,7 +18,8 @@ struct cli_access {
     /* The path used for access checks: the resource itself, or a path below it if the resource is a subtree. */
     char within[LIMIT_RESOURCE + 2];
     char grant_id[32];
-    bool is_own; /* This command requested the grant. */
+    bool connects; /* See access_begin. */
+    bool is_own;   /* This command requested the grant. */
     /* Descriptor of the lock file that all commands using the grant share, or 0 if there is none. The last command
      * releases the grant. */
     int lock;
@@ -32,6 +33,7 @@ struct cli_access {
  * - A proxy must serve the resource.
  * - --action may be omitted if the resource has only one action.
  * - An active grant of the caller that allows the access is reused, and stays active.
+ * - A new grant gets the use limit that its rule requires, and access continues during the last use.
  *
  * Returns CLI_OK once access has started. Call access_end after any result. */
 int access_begin(struct cli *cli, const char *resource, bool connects, struct cli_access *access);
