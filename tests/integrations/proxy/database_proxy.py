@@ -1,5 +1,7 @@
 """Runs `lapse proxy` in front of a real PostgreSQL server."""
 
+import contextlib
+import pathlib
 import signal
 import socket
 import ssl
@@ -21,6 +23,15 @@ CREATE TABLE orders (id int PRIMARY KEY, state text);
 INSERT INTO orders SELECT n, 'new' FROM generate_series(1, 100) n;
 GRANT SELECT ON orders TO orders_read, orders_write; GRANT UPDATE ON orders TO orders_write;
 """
+SYNC = (b"S", b"")
+
+
+def query(sql):
+    return b"Q", f"{sql}\0".encode()
+
+
+def parse(sql, name=""):
+    return b"P", f"{name}\0{sql}\0\0\0".encode()
 
 
 class Proxy(Process):
@@ -103,7 +114,7 @@ class Raw:
         self.file = self.socket.makefile("rb")
         for kind, body in iter(self.read, None):
             if kind == b"K":
-                self.key = body
+                self.key, self.pid = body, int.from_bytes(body[:4], "big")
             assert kind != b"E", body
             if kind == b"Z":
                 break
@@ -132,6 +143,34 @@ class Raw:
     def close(self):
         self.file.close()
         self.socket.close()
+
+
+class Client(Raw):
+    """A raw client that summarizes the responses."""
+
+    def responses(self, n_ready=1):
+        """Reads up to the given number of ReadyForQuery messages. Returns the types of the messages, with the SQLSTATE
+        of each error and the status of each ReadyForQuery."""
+        types = []
+        while n_ready > 0:
+            kind, body = self.read()
+            if kind == b"E":
+                self.error = body.decode()
+            types.append(
+                kind.decode() + {b"E": body.partition(b"\0C")[2][:5], b"Z": body}.get(kind, b"").decode(),
+            )
+            n_ready -= kind == b"Z"
+        return types
+
+    def exchange(self, *messages):
+        self.send(*messages)
+        return self.responses()
+
+    def last_error(self, *messages):
+        """Sends the messages, and returns the last error before the proxy closes the connection."""
+        self.send(*messages)
+        self.socket.settimeout(30)
+        return [body for kind, body in iter(self.read, None) if kind == b"E"][-1].decode()
 
 
 @unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install postgresql")
@@ -179,6 +218,14 @@ class ProxyCase(unittest.TestCase):
         """Opens a persistent psql session. Retries, because the proxy may receive a new grant with a short delay."""
         eventually("the proxy admits the session", lambda: self.proxy.psql(user, "select 1", **more).returncode == 0)
         return self.enterContext(Session(self.proxy, user, "orders"))
+
+    def client(self, user="read", person="dev1"):
+        """Like `session`, but returns a Client."""
+        eventually("the proxy admits the session", lambda: self.proxy.psql(user, "", person=person).returncode == 0)
+        return self.enterContext(contextlib.closing(Client(self.proxy, user, person)))
+
+    def watchdog(self):
+        return int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text())
 
     def assert_told(self, session, why):
         """Asserts that psql prints `why` when it is given its next statement."""

@@ -106,6 +106,24 @@ class Offers(unittest.TestCase):
                 terminal.types("\\q\n")
                 self.assertEqual(terminal.process.wait(WAIT_TIMEOUT_S), 0)
 
+    def test_G11_connect_requests_a_counted_grant_and_keeps_the_session_of_its_last_use(self):
+        rule = {"name": "once", "requesters": ["*"], "resources": [ORDERS], "approval": {"automatic": True}}
+        file = self.cluster.dir / "counted.yaml"
+        file.write_text(json.dumps({"policy": "counted", "rules": [rule | {"max_uses": 2}]}))
+        self.cluster.lapse("operator", "policy", "apply", file)
+        self.addCleanup(self.cluster.lapse, "operator", "policy", "remove", "counted")
+        connect = ["connect", ORDERS, "--action", "read", "--duration", "5m", "--reason", "one fix"]
+        # The command checks its access at least every 2 s.
+        slow = ["-c", "SELECT state FROM orders, pg_sleep(2.5)"]
+        self.assertIn("hangs", self.cluster.output("dev1", *connect, "--", "-c", r"\connect", *slow))
+        with Terminal(LAPSE, *connect, "--policy", "counted", env=self.cluster.environment("dev1")) as terminal:
+            terminal.shows(f"{ORDERS}=>")
+            grant = re.search(r"by grant (\w+)", terminal.output)[1]
+            self.cluster.lapse("operator", "revoke", grant, "--reason", "seen enough")
+            terminal.shows("has ended")
+            self.assertNotEqual(terminal.process.wait(WAIT_TIMEOUT_S), 0)
+        self.assertEqual(self.server.backends("read"), [])
+
     def test_each_user_sees_their_own_offers_and_the_approvers(self):
         self.assertNotIn("secret", self.cluster.output("dev1", "connect"))
         self.assertRegex(

@@ -3,7 +3,6 @@ or block other users; unauthenticated connections; and failures on the host."""
 
 import json
 import os
-import pathlib
 import signal
 import socket
 import struct
@@ -20,9 +19,6 @@ class AttackTest(ProxyCase):
         self.addCleanup(client.close)
         return client
 
-    def watchdog(self):
-        return int(pathlib.Path(f"/proc/{self.proxy.process.pid}/task/{self.proxy.process.pid}/children").read_text())
-
     def test_startup_packet_cannot_inject_options(self):
         self.grant()
         self.session()
@@ -34,6 +30,14 @@ class AttackTest(ProxyCase):
                 env={**os.environ, "PGTZ": f"UTC{blank}-cdefault_transaction_read_only=on"},
             )
             self.assertIn('invalid value for parameter "TimeZone"', done.stderr)
+
+    def test_G8_debugging_settings_add_nothing_to_the_log_of_the_proxy(self):
+        self.grant()
+        client = self.raw(options="-c client_min_messages=debug5 -c debug_print_plan=on")
+        client.send((b"Q", b"select 1\0"))
+        self.assertIn(b"DEBUG", client.read()[1])
+        eventually("the session is logged", lambda: f"backend={client.pid}" in self.proxy.log())
+        self.assertNotRegex(self.proxy.log(), "DEBUG:|LOG:")
 
     def test_statement_name_cannot_hide_its_sql(self):
         self.grant()

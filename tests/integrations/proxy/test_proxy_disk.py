@@ -8,7 +8,7 @@ import signal
 import unittest
 import urllib.request
 
-from tests.integrations.proxy.database_proxy import Proxy, ProxyCase, Raw
+from tests.integrations.proxy.database_proxy import SYNC, Client, Proxy, ProxyCase, parse, query
 from tests.support.harness import LAPSE, eventually, principal, run
 
 MIB = 1 << 20
@@ -16,48 +16,13 @@ SIZE = 50 * MIB
 FLOOR = SIZE // 10
 PADDING = "/*" + "\1" * 8000 + "*/"  # A control character takes six bytes in the log.
 COUNT = "select nextval('executed')"
-SYNC = (b"S", b"")
 BIND_AND_EXECUTE = (b"B", b"\0" * 8), (b"E", b"\0" * 5)
 REFUSED = "E53100"
 SUBSTITUTES_MAX = 16
 
 
-def query(sql):
-    return b"Q", sql.encode() + b"\0"
-
-
-def parse(sql):
-    return b"P", b"\0" + sql.encode() + b"\0\0\0"
-
-
 def extended(sql):
     return parse(sql), *BIND_AND_EXECUTE
-
-
-class Client(Raw):
-    def responses(self, n_ready=1):
-        """Reads up to the given number of ReadyForQuery messages. Returns the types of the messages, with the SQLSTATE
-        of each error and the status of each ReadyForQuery."""
-        types = []
-        while n_ready > 0:
-            kind, body = self.read()
-            if kind == b"E":
-                self.error = body.decode()
-            types.append(
-                kind.decode() + {b"E": body.partition(b"\0C")[2][:5], b"Z": body}.get(kind, b"").decode(),
-            )
-            n_ready -= kind == b"Z"
-        return types
-
-    def exchange(self, *messages):
-        self.send(*messages)
-        return self.responses()
-
-    def last_error(self, *messages):
-        """Sends the messages, and returns the last error before the proxy closes the connection."""
-        self.send(*messages)
-        self.socket.settimeout(30)
-        return [body for kind, body in iter(self.read, None) if kind == b"E"][-1].decode()
 
 
 class DiskTest(ProxyCase):

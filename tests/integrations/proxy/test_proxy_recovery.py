@@ -8,11 +8,12 @@ import pathlib
 import re
 import shutil
 import signal
+import socket
 import subprocess
 
 import pytest
 
-from tests.integrations.proxy.database_proxy import SCHEMA, Proxy, ProxyCase
+from tests.integrations.proxy.database_proxy import SCHEMA, SYNC, Proxy, ProxyCase, parse, query
 from tests.support.harness import Cluster, eventually, run
 from tests.integrations.common.postgres import TRUST, Postgres, Session, Standby, private_directory, unprivileged
 
@@ -217,6 +218,20 @@ class RecoveryTest(ProxyCase):
             self.assertEqual(preparing.ask("commit prepared 'one'"), "")
             proxy.stop(signal.SIGINT)
 
+    def test_G8_an_idle_session_that_has_prepared_nothing_does_not_fail_a_revocation(self):
+        self.grant("write", subject="user:dev2")
+        words = "select 'prepare transaction'"
+        for name, settings in ("logged-words", {}), ("unlogged-words", {"statements": None}):
+            self.proxy, grant = self.start_proxy(name, **settings), self.grant("write")
+            bystander = self.client("write", "dev2")
+            bystander.ask(query(words))
+            bystander.ask(parse(words), (b"B", bytes(8)), (b"E", bytes(5)), SYNC)
+            self.client("write").ask(query("begin; update orders set state = 'prepared'; prepare transaction 'one'"))
+            self.assertTrue(*self.revoked(grant))
+            self.assertEqual(self.server.sql("select gid from pg_prepared_xacts"), "")
+            bystander.ask(query("select 1"))
+            self.proxy.stop(signal.SIGINT)
+
     def test_G5_a_scan_rolls_back_an_orphaned_prepared_transaction_while_a_sibling_is_connected(self):
         first, sibling = self.start_proxy("crashing"), self.start_proxy("remaining")
         self.grant("read")
@@ -376,6 +391,14 @@ class RecoveryTest(ProxyCase):
         standby.start()
         self.revoked(grant)
         self.wait_enforced(grant)
+
+    def test_a_login_continues_at_the_next_server_after_a_timeout(self):
+        self.server.enable_tls(self.cluster.pki)
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        servers = f"localhost:1,localhost:{silent.getsockname()[1]},localhost:{self.server.port}"
+        self.grant()
+        proxy = self.start_proxy("silent", server=servers, ca_file=self.cluster.pki.dir / "ca.pem")
+        eventually("the proxy admits the session", lambda: proxy.psql("read", "select 1").stdout == "1\n")
 
     def test_G5_a_standby_that_starts_at_the_address_of_the_primary_is_not_its_restart(self):
         standby = self.start_standby()

@@ -163,7 +163,7 @@ Test(pg_trace, pipelined_statements_after_an_error_are_skipped)
     append_message(&fixture, 'C', "SELECT 1|");
     append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
-    expect_trace(&fixture, "select 1/0 !! 22012\nselect 2 -> SELECT 1\n");
+    expect_trace(&fixture, "select 1/0 !! 22012\ndelete from t -> (skipped)\nselect 2 -> SELECT 1\n");
     close_fixture(&fixture);
 }
 
@@ -187,7 +187,7 @@ Test(pg_trace, a_step_that_failed_or_was_skipped_changes_no_name)
     append_message(&fixture, 'C', "DELETE 3|");
     append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
-    expect_trace(&fixture, "select 1 !! 42P05\ndelete from t -> DELETE 3\n");
+    expect_trace(&fixture, "select 1 !! 42P05\nselect 2 -> (skipped)\ndelete from t -> DELETE 3\n");
     close_fixture(&fixture);
 }
 
@@ -216,7 +216,7 @@ Test(pg_trace, an_error_without_a_running_statement_belongs_to_a_step)
     append_message(&fixture, 'C', "DELETE 3|");
     append_message(&fixture, 'Z', "I");
     server_sends(&fixture, 1000);
-    expect_trace(&fixture, " !! 26000\ndelete from t -> DELETE 3\n");
+    expect_trace(&fixture, " !! 26000\nselect 1 -> (skipped)\ndelete from t -> DELETE 3\n");
     close_fixture(&fixture);
 }
 
@@ -338,6 +338,37 @@ Test(pg_trace, a_failed_copy_hides_no_statement)
     client_sends(&fixture, 1000);
     append_message(&fixture, 'Q', "delete from t|");
     expect(!client_tries(&fixture, fixture.sent.len));
+    close_fixture(&fixture);
+}
+
+Test(pg_trace, a_response_that_matches_no_step_stops_the_trace_and_loses_no_text)
+{
+    for (const char *type = "CIsV23GTnZ"; *type != '\0'; type++) {
+        struct fixture fixture;
+        open_fixture(&fixture);
+        append_message(&fixture, 'P', "|delete from t||");
+        client_sends(&fixture, 1000);
+        append_message(&fixture, *type, "");
+        server_sends(&fixture, 1000);
+        expect(!pg_trace_can_follow(fixture.trace), "%c", *type);
+        expect_eq(pg_trace_unseen(fixture.trace), 1);
+        pg_trace_free(fixture.trace, ++fixture.now_us);
+        fixture.trace = NULL;
+        expect_trace(&fixture, "delete from t -> (prepared)\n");
+        close_fixture(&fixture);
+    }
+}
+
+Test(pg_trace, only_a_fatal_error_needs_no_step)
+{
+    struct fixture fixture;
+    open_fixture(&fixture);
+    append_message(&fixture, 'E', "VFATAL|C57P01||");
+    server_sends(&fixture, 1000);
+    expect(pg_trace_can_follow(fixture.trace));
+    append_message(&fixture, 'E', "VERROR|C22P05||");
+    server_sends(&fixture, 1000);
+    expect(!pg_trace_can_follow(fixture.trace));
     close_fixture(&fixture);
 }
 

@@ -1,0 +1,107 @@
+"""Tests `lapse proxy` while users and administrators lock the system catalogs."""
+
+import os
+import signal
+
+import pytest
+
+from tests.integrations.proxy.database_proxy import ProxyCase, query
+from tests.support.harness import eventually
+from tests.support.proxies import fetch
+
+# This many invalidations make every idle backend discard its catalog caches.
+DISCARD_CACHES = "do $$begin for i in 1..300 loop create temp table t (a int); drop table t; end loop; end$$"
+TERMINATED = "exclusive lock on a system catalog"
+
+
+class Locks(ProxyCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.server.sql("CREATE TABLE gate ()")
+
+    def setUp(self):
+        self.granted = self.grant()
+        self.grant("write", subject="user:dev2")
+        self.bystander = self.client("write", "dev2")
+        self.admin = self.enterContext(self.server.session("postgres"))
+
+    def tearDown(self):
+        self.bystander.ask(query("select from orders"))
+
+    def readiness(self):
+        return fetch(self.proxy.metrics_port, "/readyz")
+
+    def wait_for_event(self, pid, event):
+        sql = f"select wait_event from pg_stat_get_activity({pid})"
+        eventually(f"the backend waits for {event}", lambda: self.admin.ask(sql) == event)
+
+    def lock_as_reader(self, relations):
+        """CREATE RULE locks its relation, and then waits for the table `gate` before it checks privileges."""
+        self.admin.ask("begin; lock gate")
+        for relation in relations:
+            reader = self.client()
+            reader.ask(query("set client_connection_check_interval = 0"))
+            lock = query(f"create rule r as on insert to {relation} do select from gate")
+            self.assertIn(TERMINATED, reader.last_error(query(DISCARD_CACHES), lock), relation)
+            self.ended(reader)
+        self.assertTrue(*self.revoked(self.granted))
+
+    def test_G8_a_reader_that_locks_a_catalog_is_terminated(self):
+        self.lock_as_reader(["pg_proc", "pg_database", "pg_statistic", "pg_stat_activity"])
+
+    @pytest.mark.enumeration
+    def test_G8_a_reader_that_locks_any_catalog_is_terminated(self):
+        tables = self.server.sql("select tablename from pg_tables where schemaname = 'pg_catalog'").split()
+        self.lock_as_reader([*tables, "pg_locks", "pg_roles", "pg_prepared_xacts", "pg_stat_replication"])
+
+    def test_G11_a_direct_session_of_the_same_role_is_spared_and_its_lock_on_a_view_blocks_nothing(self):
+        direct, reader = self.enterContext(self.server.session("orders_read")), self.client()
+        self.assertEqual(direct.ask("begin; lock pg_settings"), "")
+        self.assertIn(TERMINATED, reader.last_error(query("begin; lock pg_settings")))
+        self.server.sql("reindex table pg_database")  # The watchdog starts a new transaction.
+        self.client()
+        self.assertTrue(*self.revoked(self.granted))
+        self.assertEqual(self.server.backends("orders_read"), [direct.pid])
+
+    def test_G11_the_locks_of_ordinary_statements_are_spared(self):
+        """A NOTIFY holds an exclusive lock on an object of pg_database while its commit waits for a standby."""
+        self.admin.ask("alter system set synchronous_standby_names = 'absent'; select pg_reload_conf()")
+        self.addCleanup(self.admin.ask, "alter system reset all; select pg_reload_conf()")
+        reader = self.client()
+        self.admin.ask("checkpoint")  # The checkpointer applies the setting.
+        self.bystander.send(query("set synchronous_commit = on; lock orders; update orders set id = id; notify a"))
+        self.wait_for_event(self.bystander.pid, "SyncRep")
+        self.assertIn(TERMINATED, reader.last_error(query("begin; lock pg_settings")))
+        self.bystander.cancel(self.proxy.port)
+        self.bystander.ask()
+
+    def test_G11_an_administrator_can_vacuum_the_reserved_catalogs(self):
+        self.assertEqual(self.admin.ask("vacuum full pg_class, pg_proc; reindex table pg_type"), "")
+        self.admin.ask("create table removed (); drop table removed")
+        eventually(
+            "VACUUM removes the dead rows",
+            lambda: " 0 are dead but not yet removable" in self.admin.ask("vacuum (verbose, truncate off) pg_class"),
+        )
+
+    def test_a_blocked_watchdog_makes_the_proxy_unready(self):
+        eventually("the proxy is ready", lambda: self.readiness()[0] == 200)
+        self.assertEqual(self.admin.ask("begin; lock pg_proc"), "")
+        eventually("the proxy is not ready", lambda: "locked a system catalog" in str(self.readiness()))
+        self.assertEqual(self.readiness()[0], 503)
+        self.assertIn("locked a system catalog", self.proxy.psql("read", "select 1").stderr)
+        self.assertEqual(self.admin.ask("commit"), "")
+        eventually("the proxy is ready again", lambda: self.readiness()[0] == 200)
+
+    def test_G5_closing_the_connection_stops_a_statement_but_is_not_evidence(self):
+        reader = self.client()
+        reader.send(query("select pg_sleep(600)"))
+        self.wait_for_event(reader.pid, "PgSleep")
+        os.kill(self.watchdog(), signal.SIGSTOP)
+        try:
+            self.cluster.lapse("oncall", "revoke", self.granted, "--reason", "incident", "--until", "committed")
+            self.ended(reader)
+            self.assertFalse(self.is_enforced(self.granted))
+        finally:
+            os.kill(self.watchdog(), signal.SIGCONT)
+        self.wait_enforced(self.granted)
