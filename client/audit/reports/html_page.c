@@ -68,14 +68,14 @@ void html_begin(FILE *out, const char *title)
           "'unsafe-inline'\">\n<title>",
           out);
     html_text(out, title);
-    fprintf(out, "</title>\n<style>%s</style>\n</head>\n<body>\n<h1>", style);
+    fprintf(out, "</title>\n<style>%s</style>\n</head>\n<body>\n<main>\n<h1>", style);
     html_text(out, title);
     fputs("</h1>\n", out);
 }
 
 void html_end(FILE *out, const char *footer)
 {
-    fputs("<footer>", out);
+    fputs("</main>\n<footer>", out);
     html_text(out, footer);
     fputs("</footer>\n</body>\n</html>\n", out);
 }

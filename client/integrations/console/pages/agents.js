@@ -115,7 +115,7 @@ function Task({ task, me, isOpen }) {
         <h3><a href=${link('agents', task.id)}>${shown(task.agent)}</a></h3>
         ${isRunning ? html`<${Countdown} until=${task.deadline_ms} />` : html`<${Badge}>${END_LABELS[task.state] ?? 'Stopped'}<//>`}
       </div>
-      <blockquote>${shown(task.description)}</blockquote>
+      <blockquote tabindex="0">${shown(task.description)}</blockquote>
       <${Facts} of=${facts} />
       <details class="history" open=${shows} onToggle=${event => setShows(event.target.open)}>
         <summary>Requests of this task</summary>${shows && html`<${TaskRequests} id=${task.id} />`}

@@ -173,7 +173,7 @@ function Me({ me }) {
   const logOut = useAction(session.logOut);
   return html`
     <div class="me">
-      <b>${person(me.name)}</b><span>${me.roles.length > 0 ? me.roles.join(', ') : 'no role'}</span>
+      <b>${person(me.name)}</b><span class="wide">${me.roles.length > 0 ? me.roles.join(', ') : 'no role'}</span>
       <span class="live ${connected && !isOut ? '' : 'off'}" role="status">${isOut ? 'Not live' : connected ? 'Live' : 'Connecting …'}</span>
       ${me.can_log_out && html`<${Button} kind="quiet small" busy=${logOut.busy} onClick=${logOut.run}>Log out<//>`}
       <${Failure} error=${logOut.error} />

@@ -8,7 +8,7 @@ import { covers, overlaps, predictRule, rulesOf } from './policy.js';
 import { link } from './route.js';
 import { info } from './session.js';
 import { plain, shown } from './text.js';
-import { Badge, useFirst } from './ui.js';
+import { Badge, STATES, useFirst } from './ui.js';
 
 const configuredApplications = () => info.get().applications ?? [];
 
@@ -41,12 +41,12 @@ export function Applications({ grants }) {
   );
 }
 
-/** Returns "ACTIVE" or "PENDING" if the user has such a grant, "REQUESTABLE" if a rule allows a request, and otherwise null. */
+/** Returns "ACTIVE", "PENDING" or "APPROVED" if the user has such a grant, "REQUESTABLE" if a rule allows a request, and otherwise null. */
 function stateOf({ resource, action }, grants, rules) {
   const matching = grants.filter(
     grant => grant.subject === info.get().name && overlaps(grant.resource, resource) && grant.actions.includes(action),
   );
-  const state = ['ACTIVE', 'PENDING'].find(each => matching.some(grant => grant.state === each));
+  const state = ['ACTIVE', 'PENDING', 'APPROVED'].find(each => matching.some(grant => grant.state === each));
   const { rule, denied } = predictRule(rules, {
     resource: resource.replace(/\*$/, ''), // A rule may allow the resources of a subtree only one at a time.
     actions: [action],
@@ -61,6 +61,6 @@ const Application = ({ application: { name, url, resource, action }, state }) =>
   <li>
     <span class="row-main"><b>${shown(name)}</b> <span class="soft">${plain(resource)}</span></span>
     ${state === 'ACTIVE' && html`<a class="button small" href=${url}>Open</a>`}
-    ${state === 'PENDING' && html`<${Badge}>Waiting<//>`}
+    ${(state === 'PENDING' || state === 'APPROVED') && html`<${Badge}>${STATES[state]}<//>`}
     ${state === 'REQUESTABLE' && html`<a class="button small" href=${link('request', { resource, actions: action })}>Request</a>`}
   </li>`;

@@ -138,7 +138,17 @@ export function useQuery(method, message = {}, { list = null, eachMs = 0, after 
 export function useGrant(id) {
   const { response, error } = useQuery('Grants/Get', { grant_id: id });
   const [changed, setChanged] = useState(null);
-  useEffect(() => listen(({ event }) => event?.grant?.id === id && setChanged(event.grant)), [id]);
+  const [extension, setExtension] = useState(null);
+  useEffect(
+    () =>
+      listen(({ event }) => {
+        if (event?.grant?.id === id) setChanged(event.grant);
+        if (event?.grant?.extends === id) setExtension(event.grant);
+      }),
+    [id],
+  );
   const grant = changed?.id === id && changed.revision > (response?.grant?.revision ?? 0) ? changed : response?.grant;
-  return { grant, extendedBy: response?.extended_by, error };
+  if (extension?.extends !== id) return { grant, extendedBy: response?.extended_by, error };
+  // Like Grants.Get, omit an extension that has ended without becoming active.
+  return { grant, extendedBy: extension.ended_ms && !extension.activated_ms ? undefined : extension.id, error };
 }

@@ -49,7 +49,7 @@ const RESOLUTIONS = {
 };
 
 /** Returns {response, error} for the exposures that `request` selects. Sends no request unless `isWanted`. */
-const useExposures = (request, isWanted = true) =>
+export const useExposures = (request, isWanted = true) =>
   useQuery(isWanted && 'Enforcement/ListExposures', request, { list: 'exposures', ...REFRESH });
 
 /** Returns the number of open exposures for the side bar. */

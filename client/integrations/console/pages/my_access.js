@@ -6,11 +6,11 @@ import { Applications, openButtons } from './applications.js';
 import { Connect } from './connect.js';
 import { useQuery, useGrants } from './data.js';
 import { useValue } from './observable.js';
-import { awaitsLogin, progress } from './policy.js';
+import { awaitsLogin, isLive, progress } from './policy.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { deciders, people, person, shown } from './text.js';
-import { ago, duration, moment, now } from './time.js';
+import { ago, duration, durationMsOf, moment, now } from './time.js';
 import {
   Badge,
   Button,
@@ -33,16 +33,22 @@ import {
 
 const RECENT = 8;
 const ENDS = [5, 6, 7, 8, 9, 10, 11]; // lapse.v1.EventType, from EVENT_EXPIRED to EVENT_TIMED_OUT
-const isLive = grant => grant.state === 'ACTIVE' || grant.state === 'APPROVED';
 
-/** Merges each grant with its extensions. Returns [{grant: the last grant, extension: the pending request for an extension}]. */
+/**
+ * Merges each grant with its extensions. Returns [{grant: the last grant, earlier: the live grants that it extends, oldest first,
+ * extension: the pending request for an extension}].
+ */
 export function accessesOf(grants) {
   const live = grants.filter(isLive),
     extended = new Set(live.map(grant => grant.extends));
   const extensions = new Map(
     grants.filter(grant => grant.extends && grant.state === 'PENDING').map(grant => [grant.extends, grant]),
   );
-  return live.filter(grant => !extended.has(grant.id)).map(grant => ({ grant, extension: extensions.get(grant.id) }));
+  const byId = new Map(live.map(grant => [grant.id, grant]));
+  const chainTo = id => (byId.has(id) ? [...chainTo(byId.get(id).extends), byId.get(id)] : []);
+  return live
+    .filter(grant => !extended.has(grant.id))
+    .map(grant => ({ grant, earlier: chainTo(grant.extends), extension: extensions.get(grant.id) }));
 }
 
 export function MyAccess() {
@@ -109,7 +115,7 @@ function Overview({ grants }) {
 
 // --- Current access --------------------------------------------------------------------------------------------------
 
-export function Access({ grant, extension }) {
+export function Access({ grant, earlier, extension }) {
   const [Open, setOpen] = useState(null); // The component of the open dialog, or null.
   const hasStarted = grant.state === 'ACTIVE';
   const mayExtend = hasStarted && !extension && !grant.break_glass && !grant.max_uses && !grant.parent;
@@ -125,15 +131,24 @@ export function Access({ grant, extension }) {
       </div>
       ${hasStarted && html`<${TimeBar} grant=${grant} />`}
       <${Reason} grant=${grant} />
+      ${earlier.map(each => html`<${TokenDeadline} grant=${each} />`)}
       <div class="buttons">
         ${hasStarted && (openButtons(grant) ?? html`<${Button} onClick=${() => setOpen(() => Connect)}>Connect<//>`)}
         ${mayExtend && html`<${Button} onClick=${() => setOpen(() => Extend)}>Extend<//>`}
         <${Button} kind="quiet" onClick=${() => setOpen(() => Finish)}>${hasStarted ? "I'm done" : 'Withdraw'}<//>
-        ${extension && html`<span class="soft">${duration(extension.duration_ms)} extension is waiting for approval</span>`}
+        ${extension && html`<span class="soft">${duration(extension.deadline_ms - grant.deadline_ms)} extension is waiting for approval</span>`}
       </div>
       ${Open && html`<${Open} grant=${grant} onClose=${() => setOpen(null)} />`}
     </li>`;
 }
+
+/** Warns that an extension does not continue the sessions of a bearer token, which is valid only for its own grant. */
+const TokenDeadline = ({ grant }) =>
+  grant.token_sha256 &&
+  html`
+  <p class="unusual"><b>Sessions that use your existing password or token still end at
+    ${' '}${moment(Math.min(grant.deadline_ms, grant.token_until_ms ?? Infinity))}.</b>
+    ${' '}To continue under the extension, connect again with a new one.</p>`;
 
 /** Shows the remaining time as a bar. It is updated only when the page renders again; the countdown shows the seconds. */
 function TimeBar({ grant }) {
@@ -159,6 +174,7 @@ function Extend({ grant, onClose }) {
   return html`
     <${Dialog} title="Extend access" onClose=${onClose}>
       <p>Extend your access to ${shown(grant.resource)} beyond ${moment(grant.deadline_ms)}. An extension is approved like any other request.</p>
+      <${TokenDeadline} grant=${grant} />
       <form onSubmit=${run}>
         <${Choice} label="Additional time" options=${MORE} isChosen=${ms => ms === duration_ms} onValue=${setDuration} />
         <${Field} label="Reason" placeholder="Why you need more time" as="textarea" rows="2" required value=${justification} onValue=${setWhy} />
@@ -200,7 +216,7 @@ export function Waiting({ grant }) {
   const [isConfirming, setConfirming] = useState(false);
   return html`
     <li class="card">
-      <div class="access-head"><h3><${Resource} grant=${grant} /></h3><span class="soft">${duration(grant.duration_ms)}</span></div>
+      <div class="access-head"><h3><${Resource} grant=${grant} /></h3><span class="soft">${duration(durationMsOf(grant))}${grant.not_before_ms > now() && ` from ${moment(grant.not_before_ms)}`}</span></div>
       <${Reason} grant=${grant} />
       <${Steps} grant=${grant} />
       <div class="buttons"><${Button} kind="quiet" onClick=${() => setConfirming(true)}>Withdraw<//></div>
@@ -228,7 +244,15 @@ function Ended({ grant }) {
   const again = { resource: grant.resource, actions: grant.actions.join(','), justification: grant.justification };
   return html`
     <li>
-      <span class="row-main"><${Resource} grant=${grant} /></span>
+      <div class="row-main">
+        <${Resource} grant=${grant} />
+        ${
+          grant.reason &&
+          grant.ended_by !== info.get().name &&
+          html`
+          <p>${STATES[grant.state]}${grant.ended_by && html`${' '}by ${person(grant.ended_by)}`}: ${shown(grant.reason)}</p>`
+        }
+      </div>
       <span class="soft">${ago(grant.ended_ms)}</span><${Badge}>${STATES[grant.state]}<//>
       <a class="button quiet small" href=${link('request', again)}>Request again</a>
     </li>`;

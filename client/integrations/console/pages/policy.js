@@ -140,3 +140,6 @@ export function waitsFor(grant, me, groups = []) {
     isNamed(step?.approvers ?? [], me, groups)
   );
 }
+
+/** Returns whether the grant allows access now or is scheduled to. Only such a grant can be revoked. */
+export const isLive = grant => grant.state === 'ACTIVE' || grant.state === 'APPROVED';

@@ -15,13 +15,16 @@ export function Sessions({ sessions, point }) {
   if (sessions.length === 0) return html`<p class="soft">No open connection will be terminated.</p>`;
   return html`
     <div class="ends">
-      <h3>${count(sessions.length, 'open connection')} ${point ? 'at this enforcement point' : 'will be terminated'}</h3>
+      <h2>${count(sessions.length, 'open connection')} ${point ? 'at this enforcement point' : 'will be terminated'}</h2>
       ${point && html`<p class="soft">The point terminates its connections when its lease expires, unless it is configured to keep them.</p>`}
-      <${Some} of=${sessions} each=${session => html`
-        <b>${shown(session.description || 'a connection')}</b>
-        ${' '}<span class="soft">at ${shown(session.point)}, since ${moment(session.started_ms)}</span>`} />
+      <${SessionList} sessions=${sessions} />
     </div>`;
 }
+
+export const SessionList = ({ sessions }) => html`
+  <${Some} of=${sessions} each=${session => html`
+    <b>${shown(session.description || 'a connection')}</b>
+    ${' '}<span class="soft">at ${shown(session.point)}, since ${moment(session.started_ms)}</span>`} />`;
 
 /** Shows the first items of a list, and the number of the remaining ones. */
 const Some = ({ of: all, each }) => html`
@@ -64,7 +67,7 @@ export function Preview({ target, filter, point, children }) {
   const { found } = target,
     isKnown = found?.known;
   const { response: grants } = useQuery(isKnown && filter && 'Grants/List', {
-    filter: { ...filter, states: ['ACTIVE'] },
+    filter: { ...filter, states: ['APPROVED', 'ACTIVE'] },
     page_size: 1000,
   });
   const { response: sessions } = useQuery(
@@ -76,7 +79,7 @@ export function Preview({ target, filter, point, children }) {
   if (!isKnown || (filter && !grants) || !sessions) return null;
   return html`
     <div class="preview" role="status">
-      ${filter && html`<${ActiveGrants} ...${grants} />`}
+      ${filter && html`<${AffectedGrants} ...${grants} />`}
       ${filter?.subject && html`<${AgentGrants} name=${filter.subject} />`}
       <${Sessions} sessions=${sessions.sessions} point=${point} />
       ${children}
@@ -93,10 +96,16 @@ function AgentGrants({ name }) {
   );
 }
 
-const ActiveGrants = ({ grants = [], next_page_token: more }) => html`
-  <h3>${count(grants.length, 'active grant')}${more && ' and more'}</h3>
-  <${Some} of=${grants} each=${grant => html`
-    ${person(grant.subject)} <b>${shown(grant.resource)}</b> <span class="soft">until ${moment(grant.deadline_ms)}</span>`} />`;
+function AffectedGrants({ grants = [], next_page_token: more }) {
+  const isScheduled = grant => grant.state === 'APPROVED',
+    nScheduled = grants.filter(isScheduled).length;
+  const period = grant =>
+    isScheduled(grant) ? `from ${moment(grant.not_before_ms)}` : `until ${moment(grant.deadline_ms)}`;
+  return html`
+    <h2>${count(grants.length - nScheduled, 'active grant')}${nScheduled > 0 && `, ${count(nScheduled, 'scheduled grant')}`}${more && ' and more'}</h2>
+    <${Some} of=${grants} each=${grant => html`
+      ${person(grant.subject)} <b>${shown(grant.resource)}</b> <span class="soft">${period(grant)}</span>`} />`;
+}
 
 /** `found` is a response of Cluster.Find for an unknown name. */
 export const NotFound = ({ found }) => html`

@@ -11,7 +11,7 @@ import { allowsBatchApproval, rulesOf } from './policy.js';
 import { Review } from './reviews.js';
 import { info } from './session.js';
 import { count, person, plain, prose, shown } from './text.js';
-import { duration } from './time.js';
+import { duration, durationMsOf } from './time.js';
 import {
   Badge,
   Button,
@@ -230,7 +230,7 @@ const drawRow = ({ id, item: { request, unusual, isRoutine, isReview }, isGone, 
     <button type="button" class="line" tabindex=${isCurrent ? 0 : -1} onClick=${() => acts.current.open(id)}>
       <b>${person(request.requester)}</b>
       <span class="what">${shown(request.resource)} <span class="soft">${plain(request.actions?.join(', '))}</span></span>
-      <span class="lasts">${!isReview && duration(request.duration_ms)}</span>
+      <span class="lasts">${!isReview && duration(durationMsOf(request))}</span>
       <span class="reason">
         ${
           isGone
@@ -305,7 +305,7 @@ function Together({ grants, onClose }) {
         grant => html`
         <li key=${grant.id}>
           <b>${person(grant.requester)}</b> ${shown(grant.resource)}
-          ${' '}<span class="soft">${plain(grant.actions.join(', '))}, ${duration(grant.duration_ms)}</span>
+          ${' '}<span class="soft">${plain(grant.actions.join(', '))}, ${duration(durationMsOf(grant))}</span>
           ${' '}${outcomes[grant.id]?.word && html`<${Badge}>${outcomes[grant.id].word}<//>`}
           <${Coverage} grant=${grant} />
           <p class="soft">${shown(grant.justification)}</p>

@@ -3,13 +3,13 @@
 // The cluster stores a receipt with the confirmation time for each point, and the page polls until all receipts exist. It shows the
 // cluster's times, which remain exact if the page is slow or is opened later, or if the leader fails meanwhile.
 
-import { html, useEffect, useState } from './preact.js';
+import { html, useEffect, useLayoutEffect, useState } from './preact.js';
 import { call, outage } from './api.js';
 import { useQuery } from './data.js';
 import { ExposureList } from './exposures.js';
 import { useValue } from './observable.js';
 import { link } from './route.js';
-import { count, person, shown } from './text.js';
+import { count, list, person, plain, shown } from './text.js';
 import { pause } from './time.js';
 import { Badge, Failure, Icon, Loading } from './ui.js';
 
@@ -26,6 +26,44 @@ const LEVELS = {
   RECEIPT_LEASE_EXPIRED: ['Lease expired', 'timed out', 'lease_expired'],
   RECEIPT_LEFT: ['Deregistered', 'deregistered', 'left'],
 };
+
+/** [title of the page, CSS class] for each lapse.v1.Outcome. */
+const OUTCOMES = {
+  OUTCOME_PENDING: ['Revocation in progress', 'pending'],
+  OUTCOME_ENFORCED: ['Revocation enforced', 'enforced'],
+  OUTCOME_NOT_ENDED: ['Revocation not verified', 'unverified'],
+  OUTCOME_FAILED: ['Revocation failed', 'unverified'],
+};
+
+/** [supervised, not supervised] for each bit of lapse.v1.SupervisedUnit. A test compares this table with the command's output. */
+const UNITS = [
+  ["each client's connection to the reverse proxy", 'requests that the application has already received'],
+  [
+    'each registered connection, with its handler and the work attached to it',
+    'work that a handler or its framework has detached',
+  ],
+  [
+    'the processes of each ssh or sudo session',
+    'work handed to a daemon, such as a shared tmux server, cron or a container engine',
+  ],
+  [
+    'each connection through the PostgreSQL proxy, with its backend',
+    'work handed to another process, such as pg_cron or dblink',
+  ],
+  [
+    "each provisioned account's role memberships and sessions on the configured servers",
+    'access through objects that a role owns, and other servers',
+  ],
+  [
+    'the process tree of each MCP server that the gateway has started',
+    'work handed to a daemon, such as a shared tmux server, or behind an undeclared relay',
+  ],
+  ['each tool call to a remote MCP server, until its result arrives', 'jobs that continue after the result'],
+];
+const UNKNOWN_UNIT = [
+  'a unit that this version of lapse cannot describe',
+  'see the documentation of the enforcement point',
+];
 
 /** Polls the barrier until its outcome is ENFORCED. Any other outcome can change when an exposure is resolved. */
 function useBarrier(query) {
@@ -49,7 +87,6 @@ function useBarrier(query) {
 }
 
 const milliseconds = ms => (ms < 10_000 ? `${ms.toLocaleString('en')} ms` : `${(ms / 1000).toFixed(1)} s`);
-const settled = barrier => Object.values(LEVELS).reduce((sum, [, , name]) => sum + (barrier[name] ?? 0), 0);
 
 /** "2 of 3 enforcement points confirmed, 1 timed out" */
 function tally(barrier) {
@@ -74,10 +111,23 @@ function useRemaining(query, barrier) {
   return response && (response.remaining ?? { incomplete_reason: "the node's version cannot list it" });
 }
 
-/** `query` is {barrier: ID}, or {grant_id} for the newest revocation of a grant. */
-export function Receipts({ query }) {
+/** Returns the entry of OUTCOMES. A result that the cluster or this page cannot determine is not verified. */
+function outcomeOf(barrier = { untracked: true }) {
+  const outcome = barrier.outcome ?? (!barrier.untracked && 'OUTCOME_PENDING');
+  return OUTCOMES[outcome] ?? OUTCOMES.OUTCOME_NOT_ENDED;
+}
+
+/**
+ * `query` is {barrier: ID}, or {grant_id} for the newest revocation of a grant. The optional `onTitle` receives a title for the page.
+ * `children` are shown until the revocation is enforced.
+ */
+export function Receipts({ query, onTitle, children }) {
   const { response, error } = useBarrier(query);
   const remaining = useRemaining(query, response?.barrier);
+  const [pageTitle, tone] = response || error ? outcomeOf(response?.barrier) : [];
+  useLayoutEffect(() => {
+    if (pageTitle) onTitle?.(pageTitle);
+  }, [pageTitle]);
   if (!response) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   const { barrier = { untracked: true }, receipts = [], omitted, exposures = [] } = response;
   const [title, detail] = describeOutcome(barrier, receipts, remaining),
@@ -85,23 +135,47 @@ export function Receipts({ query }) {
   if (receipts.length <= FEW) receipts.sort((a, b) => (a.point < b.point ? -1 : 1));
   return html`
     <div class="receipts">
-      <h3 role="status">${title}</h3>
-      <p class="soft">${detail}</p>
+      <div class="outcome ${tone}" role="status">
+        <h2>${tone === 'unverified' && html`<${Icon} name="exposures" />`}${title}</h2>
+        <p>${detail}</p>
+        ${tone === 'unverified' && html`<${UnverifiedPoints} receipts=${receipts} exposures=${exposures} />`}
+        ${tone !== 'enforced' && children}
+      </div>
       ${
         barrier.points > 0 &&
         html`
-        <progress max=${barrier.points} value=${settled(barrier)} aria-label="Responded or timed out" />
+        ${tone !== 'unverified' && html`<progress max=${barrier.points} value=${barrier.enforced ?? 0} aria-label="Confirmed" />`}
         <ul>${receipts.map(
           receipt => html`
           <${One} key=${receipt.instance} receipt=${receipt} since=${barrier.time_ms} />`,
         )}</ul>`
       }
       ${omitted > 0 && html`<p class="soft">and ${omitted.toLocaleString('en')} more</p>`}
+      ${tone === 'enforced' && html`<${Supervision} units=${response.supervised_units ?? 0} />`}
       <${Failure} error=${error} />
     </div>
     <${ExposureList} exposures=${exposures} />
     ${unlisted > 0 && html`<p class="soft">and ${count(unlisted, 'more exposure')}</p>`}
     ${remaining && !isNothingLeft(remaining) && html`<${Remaining} ...${remaining} />`}`;
+}
+
+const mayBeOpen = receipt => receipt.not_ended || receipt.level === 'RECEIPT_FAILED';
+
+function UnverifiedPoints({ receipts, exposures }) {
+  const points = [...new Set([...exposures, ...receipts.filter(mayBeOpen)].map(each => plain(each.point)))].filter(
+    Boolean,
+  );
+  const named = points.length > FEW ? [...points.slice(0, FEW), 'further enforcement points'] : points;
+  return points.length > 0 && html`<p><b>Check for open sessions at ${list(named)}.</b></p>`;
+}
+
+/** Shows what the confirmations cover. `units` is a sum of lapse.v1.SupervisedUnit values. */
+function Supervision({ units }) {
+  const rows = [...UNITS.filter((_, bit) => units & (1 << bit)), ...(units >>> UNITS.length ? [UNKNOWN_UNIT] : [])];
+  return rows.map(
+    ([supervised, outside]) => html`
+    <p class="remedy"><span class="soft">Supervised: ${supervised}.</span><br /><b>Not supervised:</b> ${outside}.</p>`,
+  );
 }
 
 const isNothingLeft = remaining => remaining?.complete && !remaining.grants?.length;
@@ -183,12 +257,7 @@ const remaining = leftMs => (leftMs ? `at most ${(leftMs / 1000).toFixed(1)} s m
 function One({ receipt, since }) {
   const waits = !LEVELS[receipt.level],
     [text] = LEVELS[receipt.level] ?? ['Waiting'];
-  const tone =
-    receipt.not_ended || receipt.level === 'RECEIPT_FAILED'
-      ? 'open'
-      : receipt.level === 'RECEIPT_ENFORCED'
-        ? 'good'
-        : 'plain';
+  const tone = mayBeOpen(receipt) ? 'open' : receipt.level === 'RECEIPT_ENFORCED' ? 'good' : 'plain';
   return html`
     <li>
       <span class="step-mark ${tone}" aria-hidden="true">${!waits && html`<${Icon} name=${tone === 'good' ? 'check' : 'dash'} />`}</span>

@@ -49,7 +49,7 @@ export function Review({ review, isOver }) {
         ${' '}<a href=${link('request', review.name)}>${shown(review.resource)}</a></h2>
       <${Badge}>${isOver ? 'Reviewed' : 'To review'}<//>
     </div>
-    <blockquote>${shown(review.justification)}</blockquote>
+    <blockquote tabindex="0">${shown(review.justification)}</blockquote>
     <${Facts} of=${facts} />
     <div class="decision">
       <${Field} label="Comment" placeholder="Your findings" value=${comment} onValue=${setComment} disabled=${isOver} data-key="c" />

@@ -4,10 +4,12 @@
 import { html, useMemo, useState } from './preact.js';
 import { change } from './api.js';
 import { useQuery, useGrant, useGrants } from './data.js';
+import { ExposureList, useExposures } from './exposures.js';
 import { Holds } from './holds.js';
 import { Lock, Offboard } from './lock.js';
 import { useValue } from './observable.js';
-import { Sessions } from './preview.js';
+import { isLive } from './policy.js';
+import { SessionList, Sessions } from './preview.js';
 import { Receipts } from './receipts.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
@@ -25,6 +27,7 @@ import {
   PageHead,
   Reason,
   Resource,
+  STATES,
   Search,
   matcher,
   useAction,
@@ -36,8 +39,8 @@ const TABS = { '': ['Grants', Grants], lock: ['Lock', Lock], offboard: ['Offboar
 export function Revoke({ path }) {
   const [, what = '', which] = path;
   const me = useValue(info);
-  if (what === 'progress') return html`<${Progress} barrier=${Number(which)} />`;
-  if (!TABS[what]) return html`<${RevokeOne} id=${what} />`;
+  if (what === 'progress') return html`<${Progress} key=${which} barrier=${Number(which)} />`;
+  if (!TABS[what]) return html`<${RevokeOne} key=${what} id=${what} />`;
   const [, Tab] = TABS[what];
   return html`
     <${PageHead} title="Revoke" lead="Revoke access, and see which enforcement points have confirmed the revocation." />
@@ -51,25 +54,32 @@ const Tabs = ({ at }) => html`
     <li><a href=${link('revoke', name)} aria-current=${name === at ? 'page' : undefined}>${text}</a></li>`,
   )}</ul></nav>`;
 
-const Progress = ({ barrier }) => html`
-  <${PageHead} title="Revocation progress" />
-  <div class="card"><${Receipts} query=${{ barrier }} /></div>
-  <${Back} />`;
+function Progress({ barrier }) {
+  const [title, setTitle] = useState('Revocation');
+  return html`
+    <${PageHead} title=${title} />
+    <div class="card"><${Receipts} query=${{ barrier }} onTitle=${setTitle} /></div>
+    <${Back} />`;
+}
 
 const Back = () =>
   html`<div class="buttons"><a class="button quiet" href=${link('revoke')}>Back to all grants</a></div>`;
 
-// --- Active grants ---------------------------------------------------------------------------------------------------
+// --- Active and scheduled grants -------------------------------------------------------------------------------------
 
-const isActive = grant => grant.state === 'ACTIVE';
+/** Shows the remaining time of an active grant, or the start of a scheduled one. */
+const Timing = ({ grant }) =>
+  grant.state === 'ACTIVE'
+    ? html`<${Countdown} until=${grant.deadline_ms} />`
+    : html`<span class="countdown">from ${moment(grant.not_before_ms)}</span>`;
 
 /** Returns the grants that the user may revoke: all grants for an operator, and otherwise those that the user approved. */
 function useRevocable() {
   const me = useValue(info),
     isOperator = hasRole(me, 'operator');
   const isMine = grant => isOperator || (grant.approvals ?? []).some(approval => approval.approver === me.name);
-  const filter = { states: ['ACTIVE'], ...(!isOperator && { approver: me.name }) };
-  return useGrants(filter, grant => isActive(grant) && isMine(grant));
+  const filter = { states: ['APPROVED', 'ACTIVE'], ...(!isOperator && { approver: me.name }) };
+  return useGrants(filter, grant => isLive(grant) && isMine(grant));
 }
 
 function Grants() {
@@ -79,11 +89,11 @@ function Grants() {
     slots = useStableSlots(found, text);
   if (!grants) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   if (grants.length === 0 && slots.length === 0)
-    return html`<${Empty} icon="access" title="No active grants">There is nothing to revoke.<//>`;
+    return html`<${Empty} icon="access" title="No active or scheduled grants">There is nothing to revoke.<//>`;
   const all = count(grants.length, 'grant');
   return html`
     <${Search} text=${text} onText=${setText} status=${found.length === grants.length ? all : `${found.length.toLocaleString('en')} of ${all}`} />
-    <${LongList} items=${slots} label="Active grants" row=${({ item, isGone }) => html`<${Row} grant=${item} isOver=${isGone} />`} />`;
+    <${LongList} items=${slots} label="Active and scheduled grants" row=${({ item, isGone }) => html`<${Row} grant=${item} isOver=${isGone} />`} />`;
 }
 
 const Row = ({ grant, isOver }) => html`
@@ -94,7 +104,7 @@ const Row = ({ grant, isOver }) => html`
       isOver
         ? html`<${Badge}>Ended<//>`
         : html`
-      <${Countdown} until=${grant.deadline_ms} />
+      <${Timing} grant=${grant} />
       <a class="button danger-quiet small" href=${link('revoke', grant.id)}
         aria-label="Revoke ${plain(grant.subject)}'s access to ${plain(grant.resource)}">Revoke</a>`
     }
@@ -102,10 +112,14 @@ const Row = ({ grant, isOver }) => html`
 
 // --- One grant -------------------------------------------------------------------------------------------------------
 
+const VERBS = { PENDING: 'requests', APPROVED: 'will have', ACTIVE: 'has' };
+
 function RevokeOne({ id }) {
-  const { grant, error } = useGrant(id);
+  const { grant, extendedBy, error } = useGrant(id);
+  const [title, setTitle] = useState('Revoke access');
+  const verb = grant && (VERBS[grant.state] ?? (grant.activated_ms ? 'was granted' : 'requested'));
   return html`
-    <${PageHead} title=${grant?.state === 'REVOKED' ? 'Revoked' : 'Revoke access'} />
+    <${PageHead} title=${title} />
     <${Failure} error=${error} />
     ${!grant && !error && html`<${Loading} />`}
     ${
@@ -113,35 +127,81 @@ function RevokeOne({ id }) {
       html`
       <div class="card">
         <div class="access-head">
-          <h2><b>${person(grant.subject)}</b> <span class="soft">${isActive(grant) ? 'has' : 'had'} access to</span>
+          <h2><b>${person(grant.subject)}</b> <span class="soft">${verb} access to</span>
             ${' '}<a href=${link('request', id)}>${shown(grant.resource)}</a></h2>
-          ${isActive(grant) && html`<${Countdown} until=${grant.deadline_ms} />`}
+          ${isLive(grant) && html`<${Timing} grant=${grant} />`}
         </div>
         <${Reason} grant=${grant} />
-        ${
-          isActive(grant)
-            ? html`<${Confirm} grant=${grant} />`
-            : grant.state === 'REVOKED'
-              ? html`<${Receipts} query=${{ grant_id: id }} />`
-              : html`<p>This grant already ended at ${moment(grant.ended_ms)}. There is nothing to revoke.</p>`
-        }
+        <${Revocation} grant=${grant} extendedBy=${extendedBy} onTitle=${setTitle} />
       </div>`
     }
     <${Back} />`;
 }
 
-const SESSIONS = ['EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED'];
+/** Shows the form that revokes the grant, the result of its revocation, or the reason why it cannot be revoked. */
+function Revocation({ grant, extendedBy, onTitle }) {
+  if (isLive(grant)) return html`<${Confirm} grant=${grant} extendedBy=${extendedBy} />`;
+  if (grant.state === 'PENDING') return html`<${Undecided} grant=${grant} />`;
+  const end = html`<b>${STATES[grant.state]} at ${moment(grant.ended_ms)}.</b>`;
+  if (!grant.activated_ms) return html`<p class="remedy" role="status">${end} The access never started.</p>`;
+  if (grant.state === 'REVOKED')
+    return html`<${Receipts} query=${{ grant_id: grant.id }} onTitle=${onTitle}><${OpenSessions} grant=${grant} /><//>`;
+  return html`
+    <p class="remedy">${end} This grant can no longer be revoked.</p>
+    ${extendedBy && html`<${Extension} id=${extendedBy} />`}
+    <${OpenSessions} grant=${grant} />
+    <${OpenExposures} grant=${grant} />`;
+}
 
-function Confirm({ grant }) {
-  const { response } = useQuery(
-    'Enforcement/ListSessions',
-    { filter: { subject: grant.subject } },
-    { list: 'sessions', after: SESSIONS },
+const Undecided = ({ grant }) => html`
+  <p class="remedy">${grant.extends ? 'An extension' : 'The request'} is waiting for approval. An approver can deny it.</p>
+  <div class="buttons"><a class="button" href=${link('request', grant.id)}>Open the request</a></div>`;
+
+/** Follows the extensions of an ended grant, up to one that has not ended. */
+function Extension({ id }) {
+  const { grant, extendedBy, error } = useGrant(id);
+  if (error) return html`<p class="unusual"><b>An extension may continue the access.</b> ${shown(error.message)}</p>`;
+  if (!grant) return html`<${Loading} />`;
+  if (grant.state === 'PENDING') return html`<${Undecided} grant=${grant} />`;
+  if (!isLive(grant) && extendedBy) return html`<${Extension} id=${extendedBy} />`;
+  if (!isLive(grant))
+    return html`<div class="buttons"><a class="button" href=${link('revoke', id)}>Open its last extension</a></div>`;
+  return html`
+    <p class="unusual"><b>An extension continues the access until ${moment(grant.deadline_ms)}.</b></p>
+    <div class="buttons"><a class="button danger" href=${link('revoke', id)}>Revoke the extension</a></div>`;
+}
+
+const SESSIONS = { list: 'sessions', after: ['EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED'] };
+
+/** Returns the reported sessions under the grant, its predecessor and the extension `extendedBy`, or undefined while loading. */
+function useSessions(grant, extendedBy) {
+  const { response } = useQuery('Enforcement/ListSessions', { filter: { subject: grant.subject } }, SESSIONS);
+  return response?.sessions.filter(session => [grant.id, grant.extends, extendedBy].includes(session.grant_id));
+}
+
+function OpenSessions({ grant }) {
+  const sessions = useSessions(grant) ?? [];
+  return (
+    sessions.length > 0 &&
+    html`
+    <div class="ends"><h3>${count(sessions.length, 'connection')} may still be open</h3><${SessionList} sessions=${sessions} /></div>`
   );
+}
+
+function OpenExposures({ grant }) {
+  const { response, error } = useExposures(
+    { selector: { grant_id: grant.id }, include_check_only: true },
+    hasRole(info.get(), 'operator', 'auditor'),
+  );
+  return html`<${Failure} error=${error} /><${ExposureList} exposures=${response?.exposures ?? []} />`;
+}
+
+function Confirm({ grant, extendedBy }) {
+  const sessions = useSessions(grant, extendedBy);
   const [reason, setReason] = useState('');
   const { run, busy, error } = useAction(() => change('Grants/Revoke', { grant_id: grant.id, reason }));
   return html`
-    ${response && html`<${Sessions} sessions=${response.sessions.filter(session => session.grant_id === grant.id)} />`}
+    ${sessions && html`<${Sessions} sessions=${sessions} />`}
     <form onSubmit=${run}>
       <${Field} label="Reason" required placeholder="Recorded in the audit log" value=${reason} onValue=${setReason} />
       <${Failure} error=${error} />

@@ -60,6 +60,10 @@ export function duration(ms) {
   return parts.join(' ') || `${Math.round(ms)} ms`;
 }
 
+/** Returns the requested duration of a grant. A request can have a deadline instead of a duration. */
+export const durationMsOf = grant =>
+  grant.duration_ms ?? grant.deadline_ms - Math.max(grant.not_before_ms ?? 0, grant.requested_ms);
+
 /** Parses "90m", "1h 30m" or "2 hours" to milliseconds. Returns 0 for an invalid duration. */
 export function parseDuration(text) {
   const units = { s: SECOND, m: MINUTE, h: HOUR, d: DAY };

@@ -4,7 +4,7 @@
 
 import { ROLES } from './policy.js';
 import { count, plain } from './text.js';
-import { duration } from './time.js';
+import { duration, durationMsOf, moment, now } from './time.js';
 
 const LONG_MS = 4 * 3600_000,
   MANY = 20;
@@ -16,7 +16,7 @@ const hasHidden = text => plain(text) !== (text ?? '');
 
 /** Returns the total duration, including the grants that this one extends. */
 const wholeMs = grant =>
-  grant.extends && grant.access_started_ms ? grant.deadline_ms - grant.access_started_ms : grant.duration_ms;
+  grant.extends && grant.access_started_ms ? grant.deadline_ms - grant.access_started_ms : durationMsOf(grant);
 
 /** Returns [[label, explanation], ...], most serious first. `waiting` is the requester's number of pending requests. */
 export function unusualOf(grant, me, waiting = 1) {
@@ -28,6 +28,10 @@ export function unusualOf(grant, me, waiting = 1) {
     wholeMs(grant) > LONG_MS && [
       'Long',
       `The access lasts ${duration(wholeMs(grant))}${grant.extends ? ' in total' : ''}, which is more than ${duration(LONG_MS)}.`,
+    ],
+    grant.not_before_ms > now() && [
+      'Starts later',
+      `The access starts at ${moment(grant.not_before_ms)}, not when you approve it.`,
     ],
     isThin(lettersOf(justification)) && ['Weak reason', 'The reason contains almost no information.'],
     [justification, grant.ticket].some(hasHidden) && [

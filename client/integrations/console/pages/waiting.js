@@ -6,12 +6,12 @@ import { change } from './api.js';
 import { useQuery, useGrant, useGrants } from './data.js';
 import { Steps } from './my_access.js';
 import { useValue } from './observable.js';
-import { awaitsLogin, waitsFor } from './policy.js';
+import { awaitsLogin, isLive, waitsFor } from './policy.js';
 import { useReviews } from './reviews.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
-import { ago, duration, moment } from './time.js';
+import { ago, duration, durationMsOf, moment, now } from './time.js';
 import {
   Badge,
   Button,
@@ -103,11 +103,9 @@ export function OneRequest({ id }) {
 
 function Outcome({ grant, extendedBy, me }) {
   const hasApproved = (grant.approvals ?? []).some(approval => approval.approver === me.name);
-  const mayRevoke = grant.state === 'ACTIVE' && (hasRole(me, 'operator') || hasApproved);
+  const mayRevoke = hasRole(me, 'operator') || hasApproved;
   const facts = [
-    ['Starts', grant.state === 'APPROVED' && moment(grant.not_before_ms)],
     ['Started', grant.activated_ms && moment(grant.activated_ms)],
-    ['Expires', grant.deadline_ms && !grant.ended_ms && moment(grant.deadline_ms)],
     ['Ended', grant.ended_ms && moment(grant.ended_ms)],
     ['Ended by', grant.ended_by && person(grant.ended_by)],
     ['End reason', grant.reason && shown(grant.reason)],
@@ -117,7 +115,8 @@ function Outcome({ grant, extendedBy, me }) {
     <${Facts} of=${facts} />
     <div class="buttons">
       <a class="button" href=${link('evidence', grant.id)}>Evidence</a>
-      ${mayRevoke && html`<a class="button danger" href=${link('revoke', grant.id)}>Revoke</a>`}
+      ${mayRevoke && grant.state === 'REVOKED' && html`<a class="button" href=${link('revoke', grant.id)}>Revocation result</a>`}
+      ${mayRevoke && isLive(grant) && html`<a class="button danger" href=${link('revoke', grant.id)}>Revoke</a>`}
     </div>`;
 }
 
@@ -152,6 +151,8 @@ export function Coverage({ grant }) {
 export function RequestDetails({ grant, description, unusual, isOver = false }) {
   const isPending = grant.state === 'PENDING';
   const facts = [
+    ['Starts', grant.not_before_ms > now() && !grant.ended_ms && moment(grant.not_before_ms)],
+    ['Expires', grant.deadline_ms && !grant.ended_ms && moment(grant.deadline_ms)],
     ['For', grant.subject !== grant.requester && person(grant.subject)],
     ['Responsible', grant.responsible && person(grant.responsible)],
     ['Login claims', grant.claims?.length > 0 && shown(grant.claims.join(', '))],
@@ -198,11 +199,11 @@ export function RequestDetails({ grant, description, unusual, isOver = false }) 
           ? html`<${Decided} id=${grant.id} />`
           : grant.state === 'ACTIVE'
             ? html`<${Countdown} until=${grant.deadline_ms} />`
-            : html`<b>${duration(grant.duration_ms)}</b>`
+            : html`<b>${duration(durationMsOf(grant))}</b>`
       }
     </div>
     ${isPending && html`<${Coverage} grant=${grant} />`}
-    <blockquote>${shown(grant.justification)}</blockquote>
+    <blockquote tabindex="0">${shown(grant.justification)}</blockquote>
     ${
       unusual.length > 0 &&
       html`
@@ -232,7 +233,7 @@ export function Decision({ grant, isOver = false }) {
       ? 'Approved. Access starts when the user logs in for the first time'
       : after.state === 'PENDING'
         ? 'Approved. More approvals are required'
-        : 'Approved. Access starts now';
+        : `Approved. Access starts ${after.state === 'APPROVED' ? `at ${moment(after.not_before_ms)}` : 'now'}`;
   const approve = useAction(() => decide('Grants/Approve', approved));
   const deny = useAction(() => decide('Grants/Deny', () => 'Denied'));
   return html`

@@ -33,7 +33,7 @@ def write_policy(cluster, policy):
 
 class Accessible(unittest.TestCase):
     def nothing_serious(self, visitor, page):
-        """Asserts that axe-core finds no serious violation on the open page, in light and dark mode and in a wide and a
+        """Asserts that axe-core finds no violation on the open page, in light and dark mode and in a wide and a
         narrow window. The page must also fit the width of the window."""
         eventually(
             "the page has loaded",
@@ -58,11 +58,7 @@ class Accessible(unittest.TestCase):
                     visitor.browser.execute_script("return document.documentElement.scrollWidth"), size[0]
                 )
                 self.assertEqual(
-                    [
-                        (each["id"], each["nodes"][0]["html"])
-                        for each in json.loads(found)
-                        if each["impact"] in ("serious", "critical")
-                    ],
+                    [(each["id"], each["nodes"][0]["html"]) for each in json.loads(found)],
                     [],
                 )
         visitor.look(WIDE, dark=False)

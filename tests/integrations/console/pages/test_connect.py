@@ -6,7 +6,7 @@ import tempfile
 import pytest
 
 from tests.integrations.console.pages.case import Accessible
-from tests.integrations.console.pages.visitor import Visitor
+from tests.integrations.console.pages.visitor import NARROW, Visitor
 from tests.integrations.console.console_database import Laptop, WithDatabase
 from tests.support.harness import eventually
 
@@ -100,7 +100,7 @@ class Connect(WithDatabase, Accessible):
         self.cluster.output("operator", "revoke", grant, "--reason", "seen enough")
         self.assertNotIn(session.pid, self.backends())
         self.assertIn("REVOKED: seen enough", session.wait_ended())
-        dev.sees("You have no access at the moment")
+        dev.sees("You have no access at the moment", "Revoked by operator: seen enough")
 
     def test_logout_warns_if_the_console_has_lost_the_login(self):
         dev = self.log_in("dev5")
@@ -111,6 +111,8 @@ class Connect(WithDatabase, Accessible):
           window.fetch = (path, options) =>
             send(path, path === '/console/logout' ? { ...options, credentials: 'omit' } : options)"""
         )
+        dev.look(NARROW, dark=False)
+        dev.sees("dev5")
         dev.press("Log out")
         dev.sees("Log in", "has not confirmed the logout")
 

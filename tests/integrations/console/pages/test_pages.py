@@ -848,7 +848,7 @@ class Appearance(Pages):
         }
 
     def test_accessibility_checks_pass_on_every_page(self):
-        """axe-core finds no serious violation on any page, in light and dark mode and in a wide and a narrow window."""
+        """axe-core finds no violation on any page, in light and dark mode and in a wide and a narrow window."""
         cluster = self.cluster_of(1)
         grant = cluster.request_active()
         cluster.grants(

@@ -23,7 +23,7 @@ FLAGS = (
     "--disable-sync",
     "--ignore-certificate-errors",
 )
-WIDE, NARROW = (1440, 900), (390, 844)
+WIDE, NARROW = (1280, 900), (390, 844)
 
 
 def chromium():
