@@ -49,7 +49,7 @@ function Hold({ hold }) {
     notify('Dismissed');
   });
   return html`
-    <h3><b>${shown(hold.name)}</b> <span class="soft">would affect ${hold.people === 1 ? '1 user' : `${hold.people} users`}</span></h3>
+    <h2><b>${shown(hold.name)}</b> <span class="soft">would affect ${hold.people === 1 ? '1 user' : `${hold.people} users`}</span></h2>
     <p>On hold since ${moment(hold.opened_ms)}: ${shown(hold.reason)}. These users keep their access until you decide. If the change is a mistake, correct its cause.</p>
     <ul class="rows">${first.map(
       each => html`

@@ -81,7 +81,7 @@ function ProbeTarget({ prober, reports, verdict: [, tone, words] }) {
   ];
   return html`
     <li class="card">
-      <div class="access-head"><div><h3>${shown(target)}</h3><span class="soft">${shown(resource)}</span></div><${Badge} tone=${tone}>${words}<//></div>
+      <div class="access-head"><div><h2>${shown(target)}</h2><span class="soft">${shown(resource)}</span></div><${Badge} tone=${tone}>${words}<//></div>
       <${Day} reports=${reports} />
       <p class="small">${facts.filter(Boolean).join(', ')} <span class="soft">by ${person(prober)}, ${ago(reports[0].time_ms)}</span></p>
       ${fault && html`<p class="failure"><b>${moment(fault.time_ms)}</b> ${shown(fault.finding)}</p>`}

@@ -67,7 +67,7 @@ function Database({ scan }) {
   return html`
     <li class="card standing">
       <div class="access-head">
-        <div><h3>${shown(scan.resource)}</h3></div>
+        <div><h2>${shown(scan.resource)}</h2></div>
         ${(response || error || problem) && html`<${Badge} tone=${isKnown && found.length === 0 ? 'good' : 'open'}>${words}<//>`}
       </div>
       <p class="small soft">${shown(scan.database)}, by the ${shown(scan.program)} ${person(scan.reported_by)}, ${ago(scan.reported_ms)}</p>
