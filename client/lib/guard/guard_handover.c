@@ -151,6 +151,8 @@ struct handover_guard guard_save(struct lapse_guard *guard)
                                    .abandoned = slice_of(lists->data + scope_end, abandoned_end - scope_end),
                                    .reports = slice_of(lists->data + abandoned_end, reports_end - abandoned_end),
                                    .last_uses = slice_of(lists->data + reports_end, lists->len - reports_end)};
+    /* Any other failure has a committed exposure with the right scope, or is saved with its session. */
+    saved.has_had_failure = saved.abandoned.len > 0 || (saved.is_scope_reduced && guard->sessions.has_had_failure);
     memcpy(saved.process_id.bytes, guard->process_id, sizeof guard->process_id);
     pthread_mutex_unlock(&guard->lock);
     return saved;

@@ -233,6 +233,23 @@ def test_G5_a_session_outside_the_new_scope_keeps_its_exposure_if_it_is_not_clos
         eventually("the session is closed", lambda: is_closed(client))
 
 
+def test_G5_an_unreported_abandoned_session_outside_the_new_scope_keeps_its_exposure(cluster):
+    with WebProxy(cluster, 4000, "allow-untracked = yes\n[point]\nterminate-when-stale = yes") as site:
+        grant = site.grant()
+        client = site.open(grant, connection="192.0.2.1 4711 192.0.2.2 443 HTTP/3")
+        site.link.forwards.clear()
+        barrier = commit(cluster, "revoke", grant.id)
+        wait_failed(cluster, barrier, client)  # The lease has expired, so the agent has abandoned the session.
+        site.configure({f"{site.name}/*": f"{site.name}-new/*"})
+        with site.restarting("between"):
+            pass
+        eventually("the restart is complete", lambda: "kept_sessions=" in site.agent.log())
+        other = cluster.request_active(resource=f"{site.name}-new/x")
+        # This barrier completes after the successor's first reports.
+        cluster.lapse("operator", "revoke", other.id, "--reason", "laptop lost", code=None)
+        wait_failed(cluster, barrier, client)
+
+
 def test_G9_the_successor_sends_the_remaining_reports_and_exhausts_a_last_use(cluster):
     with Program(cluster, settings="[http]\nrecord-after-ms = 0") as site:
         grant, counted = site.grant(), site.grant(max_uses=1)
