@@ -534,8 +534,12 @@ uint64_t guard_sessions_settled(const struct guard_sessions *sessions)
 
 void guard_sessions_list_grants(struct guard_sessions *sessions)
 {
+    const struct lapse_guard_session *session;
     struct buf grants;
     uint32_t n = 0;
+    TAILQ_FOREACH (session, &sessions->ending, in_ending)
+        if (session->unverified == NULL && is_ended_by_earlier_grant(session))
+            return; /* That grant may have no group, but its revocation must match the exposure. */
     buf_init(&grants, LIMIT_EXPOSURE_REPORT_BYTES);
     struct wire_writer writer = wire_writer(&grants);
     for (const struct session_group *group = sessions->groups; group != NULL; group = group->hh.next)

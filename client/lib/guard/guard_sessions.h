@@ -267,7 +267,8 @@ uint64_t guard_sessions_settled(const struct guard_sessions *sessions);
 /* Resets the revisions for a new instance, whose history may have lower revisions. */
 void guard_sessions_reset(struct guard_sessions *sessions);
 /* Reports the grants of all sessions, including unrecorded ones, so that the exposure of a closing guard lists no other
- * grants (E3). Does nothing if they are more than LIMIT_EXPOSURE_GRANTS. Call it at most once. */
+ * grants (E3). Does nothing if they are more than LIMIT_EXPOSURE_GRANTS, or if the list would be incomplete. Call it
+ * at most once. */
 void guard_sessions_list_grants(struct guard_sessions *sessions);
 /* Adds each session to the unverified set that a command can cover without covering one of the listed grants, such as
  * one whose presenter is not its subject. Open sessions stay open. Returns true if there is such a session. */

@@ -1,6 +1,7 @@
 /* Tests what a guard reports about sessions whose termination is unverified, when it confirms a revocation, and when a
  * scan for leftover sessions counts as evidence. The rules E1 to E9 are in docs/design/exposures.md. */
 #include "base/clock.h"
+#include "client/lib/guard/guard_internal.h"
 #include "client/lib/guard/limits.h"
 #include "proto/command/levels.h"
 #include "tests/unit/client/lib/guard_fixture.h"
@@ -927,6 +928,25 @@ Test(guard_exposures, E3_closing_names_the_grants_of_all_open_sessions_before_it
     expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &unrecorded, NULL)) && decision.permit);
     (void)close_guard(&f);
     expect(f.edge->messages.report.n_open_grants == 2 && f.edge->messages.report.n_sessions == 0);
+    expect(f.edge->messages.n_goodbyes == 1 && f.edge->messages.not_ended);
+    end(&f);
+}
+
+Test(guard_exposures, G5_closing_names_no_grants_while_the_revocation_of_an_earlier_grant_closes_a_session)
+{
+    struct fixture f;
+    begin_point(&f, 60000);
+    struct lapse_guard_session *session = start_session(&f);
+    struct session_grant next = {.deadline_ms = session->until_ms};
+    wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE}));
+    expect(lapse_is_ok(grant_id_parse(slice_str(fake_edge_id(2)), &next.id)));
+    pthread_mutex_lock(&f.guard->lock);
+    guard_sessions_move(&f.guard->sessions, session, &next, true, session->started_ms); /* As at the deadline. */
+    pthread_mutex_unlock(&f.guard->lock);
+    (void)fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    (void)close_guard(&f);
+    expect_eq(f.edge->messages.report.n_open_grants, 0);
     expect(f.edge->messages.n_goodbyes == 1 && f.edge->messages.not_ended);
     end(&f);
 }
