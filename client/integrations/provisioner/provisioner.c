@@ -193,8 +193,8 @@ static lapse_result start_point(struct provisioner *provisioner, bool accept_new
         .config = &config->point,
         .accept_new_history = accept_new_history,
         .supervised_unit = LAPSE_UNIT_DATABASE_ACCOUNT,
-        .lists_each_session = true,
-        .adopts_sessions = true, /* A scan reads the account and the role from each exposure (origin.c). */
+        .lists_each_session = true, /* A scan reads the account and the role from each exposure (origin.c). */
+        .adopts_sessions = true,
         .guard = {.scope = scope,
                   .n_scope = config->n_databases,
                   .locations = locations.items,
