@@ -123,7 +123,7 @@ static void manage_locks(struct pg_server *pg_server, pg_lockers_cb terminate, v
     /* The search for lockers comes last, because a renewal would pass the reserved locks to them. */
     if (!terminate_lockers(pg_server, terminate, arg) && needs_renewal && pg_server->connection != NULL)
         renew_locks(pg_server, &pg_server->blocked_error);
-    if (pg_server->keeps_locks)
+    if (pg_server->keeps_locks && !pg_server->is_termination_blocked)
         pg_server->blocked_ms = 0;
     else if (pg_server->blocked_ms == 0)
         pg_server->blocked_ms = clock_boot_ms();

@@ -27,8 +27,9 @@ struct pg_server {
     PGconn *reconnecting; /* Reconnection attempt in progress, or NULL. */
     PostgresPollingStatusType step;
     int64_t lost_ms, again_ms;        /* When the connection was lost, and when `reconnecting` times out. */
-    int64_t blocked_ms;               /* Since when the connection has been unable to reserve its locks, or 0. */
+    int64_t blocked_ms;               /* Since when the connection has been blocked, or 0. */
     struct lapse_error blocked_error; /* The reason for `blocked_ms`. */
+    bool is_termination_blocked;      /* The caller sets it, with `blocked_error`, for each round of terminations. */
 };
 
 struct pg_servers {
@@ -53,7 +54,8 @@ typedef bool (*pg_lockers_cb)(void *arg, const struct pg_server *pg_server, cons
 /* Releases and reacquires the reserved locks (pg_locks.h) if another session is waiting for them, unless `terminate`
  * returns true. Call it periodically. */
 void pg_servers_manage_locks(struct pg_servers *pg_servers, pg_lockers_cb terminate, void *arg);
-/* Returns true, and sets `error`, if the connection has been unable to reserve its locks for some seconds. */
+/* Returns true, and sets `error`, if the connection has been unable to reserve its locks or to verify terminations
+ * for some seconds. */
 bool pg_server_is_blocked(const struct pg_server *pg_server, struct lapse_error *error);
 
 /* Renames the connections after the proxy has exited, so that the next proxy does not mistake this watchdog for one

@@ -285,6 +285,15 @@ static bool is_primary(struct pg_server *pg_server)
            value[0] == 'f';
 }
 
+/* Marks the server as blocked if a lock or a lack of resources has caused a termination's error. */
+static void note_termination_error(struct pg_server *pg_server, const struct lapse_error *error)
+{
+    if (error->code != LAPSE_RESOURCE_EXHAUSTED)
+        return;
+    pg_server->is_termination_blocked = true;
+    pg_server->blocked_error = *error;
+}
+
 /* Prepared transactions are replicated, and a standby does not list them. After a switchover they are therefore rolled
  * back on the new primary. */
 static bool leaves_nothing(struct state *state, struct backend *backend, const char *harmless_pids)
@@ -294,7 +303,7 @@ static bool leaves_nothing(struct state *state, struct backend *backend, const c
                                                        .harmless_pids = harmless_pids,
                                                        .found_until = backend->found_until};
     struct pg_server *own = server_of(state, backend), *current = &state->pg_servers.items[state->pg_servers.current];
-    struct lapse_error error;
+    struct lapse_error error = {.code = LAPSE_UNAVAILABLE, .message = "its server is unreachable"};
     const bool is_first_attempt = backend->found_until[0] == '\0';
     const bool was_on_primary = backend->began_on_primary || backend->prepared;
     const bool is_demoted = was_on_primary && !is_primary(own);
@@ -305,6 +314,7 @@ static bool leaves_nothing(struct state *state, struct backend *backend, const c
     else if ((is_demoted || prepared_transactions_roll_back(state->database, own, &transactions, &error)) &&
              (!checks_current || prepared_transactions_roll_back(state->database, current, &transactions, &error)))
         return true;
+    note_termination_error(own, &error);
     /* The first attempt only finds the transactions, and the next one follows after SOON_MS. */
     if (!is_first_attempt || backend->found_until[0] == '\0')
         report_lost(state, backend, error.message);
@@ -332,17 +342,23 @@ static void terminate_on(struct state *state, int at)
     struct pg_server *pg_server = &state->pg_servers.items[at];
     struct lapse_error error;
     struct batch batch = {.to = 0};
+    pg_server->is_termination_blocked = false;
     while (pg_server->connection != NULL && next_batch(state, at, INTENT_TERMINATE | INTENT_CLEAN_UP, &batch)) {
         const char *const parameters[] = {batch.pids, batch.others};
-        if (!pg_server_query(pg_server, sql, parameters, 2, still, sizeof still, &error))
+        if (!pg_server_query(pg_server, sql, parameters, 2, still, sizeof still, &error)) {
+            note_termination_error(pg_server, &error);
             return;
+        }
         char *harmless_pids = pg_server->prepares ? list_harmless_pids(state) : NULL;
         for (uint32_t i = batch.from; i < batch.to; i++) {
             struct backend *backend = &state->backends[i];
             if (backend->pg_server != at || (backend->intents & INTENT_CLEAN_UP) == 0 || is_listed(still, backend->pid))
                 continue;
             backend->pid = 0;
-            if (!pg_server->prepares || leaves_nothing(state, backend, harmless_pids))
+            /* A lock timeout for each backend would delay the termination of the session that holds the lock. */
+            if (pg_server->is_termination_blocked)
+                report_lost(state, backend, pg_server->blocked_error.message);
+            else if (!pg_server->prepares || leaves_nothing(state, backend, harmless_pids))
                 drop_backend(state, backend, WATCHDOG_GONE, "");
         }
         free(harmless_pids);
@@ -621,7 +637,7 @@ _Noreturn void watchdog_run(int fd, const struct proxy_database *database, const
     state.pg_servers.application = application;
     buf_init(&state.unsent_reports, UNSENT_MAX);
     isolate_process(fd);
-    log_queue_start(); /* libpq prints the server's warnings to standard error. */
+    log_queue_start(); /* libpq prints its own warnings to standard error. */
     while (proxy_is_there || (state.n > 0 && clock_boot_ms() < alone_until_ms)) {
         unsigned intents = 0;
         connect_to_server(&state);

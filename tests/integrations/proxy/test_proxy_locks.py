@@ -5,6 +5,7 @@ import signal
 
 import pytest
 
+from tests.integrations.common.postgres import Postgres
 from tests.integrations.proxy.database_proxy import ProxyCase, query
 from tests.support.harness import eventually
 from tests.support.proxies import fetch
@@ -15,6 +16,10 @@ TERMINATED = "exclusive lock on a system catalog"
 
 
 class Locks(ProxyCase):
+    @staticmethod
+    def make_server():
+        return Postgres({"max_prepared_transactions": 1})
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -91,6 +96,19 @@ class Locks(ProxyCase):
         self.assertEqual(self.readiness()[0], 503)
         self.assertIn("locked a system catalog", self.proxy.psql("read", "select 1").stderr)
         self.assertEqual(self.admin.ask("commit"), "")
+        eventually("the proxy is ready again", lambda: self.readiness()[0] == 200)
+
+    def test_G5_a_lock_that_blocks_only_the_verification_makes_the_proxy_unready(self):
+        readers = [self.client() for _ in range(3)]
+        self.admin.ask("set allow_system_table_mods = on")  # LOCK would also lock the tables that the view reads.
+        self.assertEqual(self.admin.ask("begin; alter view pg_prepared_xacts set (security_barrier)"), "")
+        self.cluster.lapse("oncall", "revoke", self.granted, "--reason", "incident", "--until", "committed")
+        eventually("the proxy is not ready", lambda: "locked a system catalog" in str(self.readiness()))
+        for reader in readers:
+            self.ended(reader)
+        self.assertFalse(self.is_enforced(self.granted))
+        self.assertEqual(self.admin.ask("rollback"), "")
+        self.wait_enforced(self.granted)
         eventually("the proxy is ready again", lambda: self.readiness()[0] == 200)
 
     def test_G5_closing_the_connection_stops_a_statement_but_is_not_evidence(self):
