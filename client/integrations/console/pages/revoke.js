@@ -143,6 +143,10 @@ function Revocation({ grant, extendedBy, onTitle }) {
   if (isLive(grant)) return html`<${Confirm} grant=${grant} extendedBy=${extendedBy} />`;
   if (grant.state === 'PENDING') return html`<${Undecided} grant=${grant} />`;
   const end = html`<b>${STATES[grant.state]} at ${moment(grant.ended_ms)}.</b>`;
+  if (!grant.activated_ms && grant.extends)
+    return html`
+      <p class="remedy">${end} This extension never started, but the grant that it extends may still be active.</p>
+      <div class="buttons"><a class="button" href=${link('revoke', grant.extends)}>Open the extended grant</a></div>`;
   if (!grant.activated_ms) return html`<p class="remedy" role="status">${end} The access never started.</p>`;
   if (grant.state === 'REVOKED')
     return html`<${Receipts} query=${{ grant_id: grant.id }} onTitle=${onTitle}><${OpenSessions} grant=${grant} /><//>`;

@@ -149,6 +149,14 @@ class States(Pages):
         self.wait_for(last, "REVOKED")
         self.assertNotIn("continues", self.open(operator, f"revoke/{grant.id}", "Open its last extension"))
 
+    def test_a_denied_extension_leads_to_the_grant_that_is_still_active(self):
+        grant, operator = self.cluster.request_active(), self.visitor(self.cluster, "operator")
+        extension = self.cluster.grants("dev1", "Request", extends=grant.id, duration_ms=60_000, justification=REASON)
+        self.cluster.grants("oncall", "Deny", grant_id=extension.grant.id, comment="long enough")
+        self.assertNotIn("The access never started", self.open(operator, f"revoke/{extension.grant.id}", "Denied at"))
+        operator.press("Open the extended grant")
+        operator.sees("has access", "Revoke now")
+
     def test_an_extension_warns_only_about_the_sessions_of_a_token(self):
         grant = self.cluster.request_active()
         self.extend(grant, 3600_000)
