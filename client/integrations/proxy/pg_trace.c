@@ -262,11 +262,16 @@ static bool is_at(const struct pg_trace *trace, enum step_kind kind)
     return trace->n > 0 && trace->steps[trace->first].kind == kind;
 }
 
-/* Returns the step that the next response belongs to, or NULL. */
-static struct step *oldest_step(struct pg_trace *trace)
+static void drop_copy_ends(struct pg_trace *trace)
 {
     while (is_at(trace, STEP_COPY_END))
         drop_oldest(trace);
+}
+
+/* Returns the step that the next response belongs to, or NULL. */
+static struct step *oldest_step(struct pg_trace *trace)
+{
+    drop_copy_ends(trace);
     return trace->n == 0 ? NULL : &trace->steps[trace->first];
 }
 
@@ -459,7 +464,8 @@ static void on_result(struct pg_trace *trace, const struct step *step, struct sl
 /* After an error in the extended protocol, the server skips the pipelined steps up to the next Sync. */
 static void skip_to_sync(struct pg_trace *trace)
 {
-    if (oldest_step(trace) != NULL && !is_at(trace, STEP_SYNC) && trace->n_spare_ready > 0) {
+    drop_copy_ends(trace);
+    if (trace->n > 0 && !is_at(trace, STEP_SYNC) && trace->n_spare_ready > 0) {
         abandon_trace(trace); /* The next Sync may be one that the failed COPY has not read. */
         return;
     }
