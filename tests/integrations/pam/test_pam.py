@@ -1255,8 +1255,13 @@ if {closes}:
         self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=RECEIVED_WAIT)
         self.agent.start()
         self.wait_resolved(other)
-        (exposure,) = self.exposures(grant)
-        self.assertIn("terminate_sessions=no", exposure.reason)
+
+        def is_reported():
+            exposures = self.exposures(grant)
+            self.assertTrue(exposures, "G5 broken: no exposure covers the session")
+            return len(exposures) == 1 and "terminate_sessions=no" in exposures[0].reason
+
+        eventually("the agent's report replaces the exposure of its absence", is_reported)
         self.assertEqual(len(session.alive()), 4)
         session.clean()
         self.wait_resolved(grant)
