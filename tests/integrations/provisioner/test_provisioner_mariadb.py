@@ -397,9 +397,9 @@ class MariadbWithPerformanceSchema(OnMariadb):
             f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.port}, master_user='copier', "
             "master_log_file='binlog.000001', master_log_pos=4; START SLAVE"
         )
-        eventually(
-            "the accounts are replicated", lambda: replica.query("lapse_provisioner", "SELECT 1").returncode == 0
-        )
+        # The replica replays the earlier tests, each of which gives dev1 a role and removes it again.
+        position = self.server.sql("SELECT @@gtid_binlog_pos")
+        eventually("the replica has caught up", lambda: replica.sql(f"SELECT MASTER_GTID_WAIT('{position}', 1)") == "0")
         self.start_provisioner(f"server.localhost = {self.reach(replica, 'replica')}\n")
         grant = self.grant()
         eventually("dev1 can read on the replica", lambda: replica.query("dev1", READ).returncode == 0)
