@@ -447,8 +447,8 @@ static bool release_grant(const struct cli_access *access)
     if (lapse_is_ok(result))
         lapse_mutation_free(&done);
     else if (result.code != LAPSE_FAILED_PRECONDITION)
-        fprintf(stderr, "lapse: cannot release grant %s, so it stays active until its deadline: %s\n", access->grant_id,
-                error.message);
+        fprintf(stderr, "lapse: cannot release grant %s, so it may stay active until its deadline: %s\n",
+                access->grant_id, error.message);
     return lapse_is_ok(result) || result.code == LAPSE_FAILED_PRECONDITION;
 }
 
