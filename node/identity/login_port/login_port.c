@@ -40,6 +40,8 @@ lapse_result login_call_core(struct login_exchange *exchange, struct core_call *
     exchange->call = call;
     call->owner = exchange;
     call->on_response = on_core_response;
+    if (call->op == CORE_LOG_IN)
+        call->write.http_connection = http1_limited_connection(exchange->connection);
     /* The callers are anonymous, so they get one share of the core loop together. */
     call->turn_owner = turns_owner("login port");
     exchange->next = next;

@@ -194,7 +194,6 @@ static lapse_result commit_command(struct login_exchange *exchange, struct comma
 {
     struct core_call *call = core_call_new(CORE_LOG_IN, "", TIMEOUT_MS);
     call->method = exchange->method->path;
-    call->write.http_connection = http1_limited_connection(exchange->connection);
     call->state.login_facts.given = exchange->oidc_request.identity.given;
     call->state.login_facts.groups = core_call_keep(call, exchange->oidc_request.groups);
     call->state.login_facts.invalid_groups = core_call_keep(call, exchange->oidc_request.invalid_groups);
