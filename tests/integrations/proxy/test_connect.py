@@ -174,8 +174,12 @@ class Connect(unittest.TestCase):
             f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\n"
             "role.read = read\n"
         )
-        proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path).start()
+        proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path)
+        log = self.cluster.dir / "proxy.log"
+        start = log.stat().st_size if log.exists() else 0
+        proxy.start()
         self.addCleanup(proxy.stop, signal.SIGINT)
+        eventually("the watchdog is ready", lambda: b"ready to terminate sessions" in log.read_bytes()[start:])
         points = lambda: self.cluster.call("operator", "Enforcement", "ListPoints").points
         eventually("the proxy is registered", lambda: "real" in [point.id for point in points()])
 
