@@ -121,8 +121,8 @@ class Visitor:
 
     def types(self, label, text, beside=""):
         def write(element):
-            element.clear()
-            element.send_keys(text)
+            # clear() fires no input event, so the next rendering would restore the old value.
+            element.send_keys(Keys.CONTROL, "a", Keys.NULL, Keys.BACKSPACE, text)
 
         self._use(label, "input, textarea", beside, write)
 
