@@ -21,8 +21,8 @@ struct tcp_listener;
 /* Starts listening. Returns INVALID_ARGUMENT for a malformed address, and UNAVAILABLE if binding or listening fails. */
 lapse_result tcp_listen(uv_loop_t *loop, const char *address, const struct tcp_options *options, tcp_accept_cb accept,
                         void *arg, struct tcp_listener **listener, struct lapse_error *error) LAPSE_MUST_USE;
-/* Like tcp_listen with the default options, on a duplicate of the listening socket `fd`. Closing the listener leaves the
- * file of a Unix socket in place. */
+/* Like tcp_listen with the default options, on a duplicate of the listening socket `fd`. Closing the listener leaves
+ * the file of a Unix socket in place. */
 lapse_result tcp_listen_on(uv_loop_t *loop, int fd, tcp_accept_cb accept, void *arg, struct tcp_listener **listener,
                            struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t tcp_listener_port(const struct tcp_listener *listener); /* Returns 0 for a Unix socket. */

@@ -20,9 +20,9 @@
 
 #include "client/agent/config/config.h"
 
-/* Runs until SIGTERM or SIGINT. SIGHUP reloads the maps from `file`, and SIGUSR2 replaces the process (restart.c). Logs to standard error and notifies systemd. Takes
- * over `config`, which was loaded from `file`. With `accept_new_history`, the saved audit log head is set aside. On
- * failure, `error` explains why the agent could not start. */
+/* Runs until SIGTERM or SIGINT. SIGHUP reloads the maps from `file`, and SIGUSR2 replaces the process (restart.c). Logs
+ * to standard error and notifies systemd. Takes over `config`, which was loaded from `file`. With `accept_new_history`,
+ * the saved audit log head is set aside. On failure, `error` explains why the agent could not start. */
 lapse_result agent_run(const char *file, struct agent_config *config, bool accept_new_history,
                        struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -77,9 +77,9 @@
 /* Maximum length of the name under which a program reports a connection to the agent. Receipts and audit records show
  * this name after the program's name. */
 #define LIMIT_PROGRAM_CONNECTION_NAME 128
-/* Maximum number of idle HTTP connections that a restarting agent passes on. It closes the others, because the time that
- * systemd needs to store descriptors grows with the square of their number. FileDescriptorStoreMax must also cover the
- * streams, the local clients, the listeners and the locks. */
+/* Maximum number of idle HTTP connections that a restarting agent passes on. It closes the others, because the time
+ * that systemd needs to store descriptors grows with the square of their number. FileDescriptorStoreMax must also cover
+ * the streams, the local clients, the listeners and the locks. */
 #define LIMIT_HANDOVER_CALLERS 1024u
 
 #endif

@@ -18,7 +18,8 @@ struct metrics_port {
     lapse_result (*render)(void *arg, struct buf *out);
     bool (*is_ready)(void *arg, char line[METRICS_READINESS_SIZE]);
     void *arg;
-    int inherited_listener; /* A predecessor's socket, which the port takes over. It opens its own unless this is positive. */
+    /* A predecessor's socket, which the port takes over. It opens its own unless this is positive. */
+    int inherited_listener;
     struct http1_server http; /* Its daemon is NULL if the port is disabled. */
     uint16_t port;            /* 0 for a Unix socket. */
 };

@@ -98,8 +98,8 @@ bool grpc_connection_is_caught_up(const struct grpc_connection *connection);
 size_t grpc_connection_memory(const struct grpc_connection *connection);
 /* Sets whether the connection's frames and output are processed without waiting for a turn (base/turns.h). */
 void grpc_connection_set_urgent(struct grpc_connection *connection, bool is_urgent);
-/* Requests that the client send further calls on a new connection, but still serves those that are in transit (RFC 9113,
- * section 6.8). Does nothing before the connection is open, and may be repeated. */
+/* Requests that the client send further calls on a new connection, but still serves those that are in transit (RFC
+ * 9113, section 6.8). Does nothing before the connection is open, and may be repeated. */
 void grpc_connection_announce_shutdown(struct grpc_connection *connection);
 /* Shuts down gracefully: sends GOAWAY, refuses new calls, and closes the connection when the open calls have finished
  * or after `grace_ms`. A later call can shorten the grace period. */

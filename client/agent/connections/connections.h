@@ -35,9 +35,9 @@ struct connections_config {
     bool allows_untracked;
 };
 
-/* Takes ownership of `helper`, and closes no connection yet. Unless `knows_all` is set, after a clean stop or a handover, all
- * existing connections on the ports become *leftovers*, because a previous agent may have admitted them under unknown
- * grants. Borrows `directory`, which was passed to point_location, or is "". Fails with UNAVAILABLE. */
+/* Takes ownership of `helper`, and closes no connection yet. Unless `knows_all` is set, after a clean stop or a
+ * handover, all existing connections on the ports become *leftovers*, because a previous agent may have admitted them
+ * under unknown grants. Borrows `directory`, which was passed to point_location, or is "". Fails with UNAVAILABLE. */
 lapse_result connections_open(struct privileged_helper *helper, const struct connections_config *config,
                               const char *directory, bool knows_all, struct lapse_guard *guard,
                               struct connections **connections, struct lapse_error *error) LAPSE_MUST_USE;

@@ -4,8 +4,8 @@
  *   otherwise       agent --execve, LAPSE_HANDOVER--> the same process
  *
  * A second reader of a table would claim to know all sessions of a process that has admitted further ones. The file is
- * therefore sealed, its checksum includes its inode, and it is emptied before it is used. Only the main thread uses this
- * module. */
+ * therefore sealed, its checksum includes its inode, and it is emptied before it is used. Only the main thread uses
+ * this module. */
 #ifndef LAPSE_CLIENT_AGENT_HANDOVER_HANDOVER_H
 #define LAPSE_CLIENT_AGENT_HANDOVER_HANDOVER_H
 

@@ -24,8 +24,8 @@ lapse_result ext_authz_start(struct enforcement_point *point, const char *addres
 uint16_t ext_authz_port(const struct ext_authz *ext_authz);
 /* Stops accepting connections, and closes open connections when their calls are complete. Accepts NULL. */
 void ext_authz_shutdown(struct ext_authz *ext_authz);
-/* Starts to accept connections. Call it once if the listener was started with a table in `inherited`, which is otherwise
- * NULL. Fails with UNAVAILABLE. Accepts NULL. */
+/* Starts to accept connections. Call it once if the listener was started with a table in `inherited`, which is
+ * otherwise NULL. Fails with UNAVAILABLE. Accepts NULL. */
 lapse_result ext_authz_resume(struct ext_authz *ext_authz, struct lapse_error *error) LAPSE_MUST_USE;
 /* Leaves new connections in the kernel, and requests that the clients reconnect, because the state of HTTP/2 cannot be
  * passed on. With `is_final`, it also refuses further calls. Repeat it until it returns true, which means that all

@@ -25,8 +25,8 @@ struct agent_http_options {
     struct agent_decider *decider;
     struct worker_pool *pool;
     struct enforcement_point *point; /* For /readyz. */
-    /* A predecessor's table, or NULL. It is used only during the start. Its streams continue at once, but requests wait in
-     * the kernel until agent_http_resume. */
+    /* A predecessor's table, or NULL. It is used only during the start. Its streams continue at once, but requests wait
+     * in the kernel until agent_http_resume. */
     struct handover *inherited;
 };
 

@@ -156,13 +156,15 @@ struct guard_missed_locks {
 
 /* The state of guard_handover.c. */
 struct guard_handover {
-    /* When the predecessor would have terminated its sessions without a renewal; 0 once this process has had a lease. */
+    /* When the predecessor would have terminated its sessions without a renewal; 0 once this process has had a
+     * lease. */
     int64_t sessions_until_us;
     struct guard_position applied; /* The predecessor's guard_applied_position, until the first snapshot is complete. */
     struct session_report **reports; /* The inherited reports. The pointers are valid until the registration. */
     uint32_t n_reports;
     bool is_leaving; /* No session may start. Written under the lock. */
-    /* Barriers must wait for the lease's expiry, because no exposure would cover some sessions. Written under the lock. */
+    /* Barriers must wait for the lease's expiry, because no exposure would cover some sessions. Written under the
+     * lock. */
     bool omits_goodbye;
     struct buf lists, links; /* The memory of the results of guard_save and guard_session_save. */
 };
@@ -342,7 +344,8 @@ void guard_set_message(struct lapse_guard *guard, const char *message);
 void guard_end_abandoned(struct lapse_guard *guard);
 /* The first step of lapse_guard_close, on its thread. Waits at most `timeout_ms` until the reports are committed. */
 void guard_flush(struct lapse_guard *guard, uint32_t timeout_ms);
-/* The second step, which deregisters. Returns false if the guard's thread has stopped because the process is exiting. */
+/* The second step, which deregisters. Returns false if the guard's thread has stopped because the process is
+ * exiting. */
 bool guard_stop(struct lapse_guard *guard);
 /* Completes lapse_guard_close after the last stream has closed. */
 void guard_finish(struct lapse_guard *guard);

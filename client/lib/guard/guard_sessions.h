@@ -187,8 +187,8 @@ struct guard_sessions {
     /* The current instance has received a lease. Until then, barriers may skip it, so a session may move only to an
      * extension of its grant, which the previous instance's exposure covers (rule P10 in docs/design/leases.md). */
     bool has_had_lease;
-    /* A predecessor with a wider scope may have passed on sessions that this instance's exposures would not cover, so no
-     * revision is settled. Only the guard's thread changes it. */
+    /* A predecessor with a wider scope may have passed on sessions that this instance's exposures would not cover, so
+     * no revision is settled. Only the guard's thread changes it. */
     bool is_scope_reduced;
     bool has_had_failure; /* A session has become UNVERIFIED. */
     struct guard_exposures exposures;
@@ -301,7 +301,8 @@ void session_links_drop(struct guard_sessions *sessions, struct lapse_guard_sess
 
 /* Returns the longest prefix of `text` that a node accepts, with at most `max` bytes. `text` may be NULL. */
 struct slice session_text(const char *text, size_t max, bool is_prose);
-/* Counts a new session in the share of its subject. Returns false if that share is used up, unless `is_exempt` is set. */
+/* Counts a new session in the share of its subject. Returns false if that share is used up, unless `is_exempt` is
+ * set. */
 bool session_share_acquire(struct guard_sessions *sessions, struct lapse_guard_session *session,
                            bool is_exempt) LAPSE_MUST_USE;
 /* Removes the session from its share, if it has one. The session is unrecorded from now on. */

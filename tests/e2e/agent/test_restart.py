@@ -1,4 +1,4 @@
-"""Tests that SIGUSR2 keeps the valid sessions of an agent, and that no fault during a restart causes a false success."""
+"""Tests that SIGUSR2 keeps an agent's valid sessions, and that no fault during a restart causes a false success."""
 
 import concurrent.futures
 import contextlib
@@ -281,7 +281,8 @@ def test_G9_the_successor_sends_the_remaining_reports_and_exhausts_a_last_use(cl
 COPY = "copy = os.memfd_create('copy', os.MFD_ALLOW_SEALING); os.write(copy, os.pread(table, 2**20, 0))"
 DAMAGES = {
     "truncated": "os.ftruncate(table, os.fstat(table).st_size - 1)",
-    "copied": f"{COPY}; fcntl.fcntl(copy, fcntl.F_ADD_SEALS, fcntl.fcntl(table, fcntl.F_GET_SEALS)); os.dup2(copy, table)",
+    "copied": f"{COPY}; fcntl.fcntl(copy, fcntl.F_ADD_SEALS, fcntl.fcntl(table, fcntl.F_GET_SEALS)); "
+    "os.dup2(copy, table)",
     "unlocked": "os.close(passed[0])",
     "renamed": "text = open(sys.argv[2]).read(); open(sys.argv[2], 'w').write(text.replace('id = ', 'id = other-'))",
 }
