@@ -155,7 +155,7 @@ static struct text *text_ref(struct text *text)
     return text;
 }
 
-/* This is the only function that frees a text, so no SQL is discarded without a report. */
+/* This is the only function that frees an SQL string, so no SQL is discarded without a report. */
 static void text_unref(struct pg_trace *trace, struct text *text)
 {
     if (text == NULL || --text->refs > 0)
