@@ -66,7 +66,7 @@ class Sources:
             root / "tests/guarantees.md",
             *(root / name / "README.md" for name in self.directories),
             *root.glob("client/*/README.md"),  # The session packages, and the overview of the integrations.
-            *root.glob("client/integrations/*/README.md"),
+            *root.glob("client/*/*/README.md"),
         ]
 
     def write(self, name, text):
