@@ -127,9 +127,10 @@ class Scim(ScimCase):
         self.assertTrue(allowed("stayer"))
 
     def test_the_guide_steps_hold_a_mass_revocation_and_find_a_wrong_mapping(self):
+        # The guide's issuer "corp" has the accounts of the other tests, so use a separate issuer.
         self.cluster.apply_issuer(self.issuer, issuer="company", person={"name": "preferred_username"})
         commands = [
-            shlex.split(command)[1:]
+            shlex.split(command.replace("corp", "company"))[1:]
             for block in documents.blocks("docs/guides/lifecycle.md", "sh", "## Leavers")
             for command in documents.commands(block)
         ]
