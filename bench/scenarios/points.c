@@ -3,6 +3,7 @@
  *   all register --> idle --> revocations that every point confirms --> a node fails --> all move to other nodes
  *
  * The points are real guards. They share the machine with the nodes, so the nodes' CPU time is reported separately. */
+#include <math.h>
 #include <string.h>
 
 #include "bench/lapse/cluster.h"
@@ -76,22 +77,36 @@ static void await_standby_connections(struct system *system)
     }
 }
 
-/* Measures the nodes and the points while the points only renew their leases. */
-static void measure_idle(struct bench *bench, const struct lapse_points *points)
+/* The elapsed time, and the CPU time that the nodes and the points used in it. */
+struct cpu_usage {
+    double elapsed_ms, nodes_ms, points_ms;
+};
+
+/* Returns the current counters minus `since`. */
+static struct cpu_usage read_usage(const struct bench *bench, const struct lapse_points *points, struct cpu_usage since)
 {
-    int64_t began_ns = bench_now_ns();
-    uint64_t cpu_us = system_cpu_us(bench->system), points_cpu_us = lapse_points_cpu_us(points), resident = 0;
+    return (struct cpu_usage){.elapsed_ms = (double)bench_now_ns() / 1e6 - since.elapsed_ms,
+                              .nodes_ms = (double)system_cpu_us(bench->system) / 1e3 - since.nodes_ms,
+                              .points_ms = (double)lapse_points_cpu_us(points) / 1e3 - since.points_ms};
+}
+
+/* Measures the nodes and the points while the points only renew their leases, and returns their usage. */
+static struct cpu_usage measure_idle(struct bench *bench, const struct lapse_points *points)
+{
+    const struct cpu_usage start = read_usage(bench, points, (struct cpu_usage){0});
     bench_pause_ms(bench->settings.seconds * 1000);
-    double took_us = (double)(bench_now_ns() - began_ns) / 1e3;
+    const struct cpu_usage idle = read_usage(bench, points, start);
     report_value(bench->report, "rest_cpu", "CPU cores that the nodes use while the points are idle", "cores",
-                 (double)(system_cpu_us(bench->system) - cpu_us) / took_us);
+                 idle.nodes_ms / idle.elapsed_ms);
     report_value(bench->report, "rest_points_cpu", "CPU cores that the idle points use", "cores",
-                 (double)(lapse_points_cpu_us(points) - points_cpu_us) / took_us);
+                 idle.points_ms / idle.elapsed_ms);
+    uint64_t resident = 0;
     for (uint32_t i = 0; i < bench->system->n_nodes; i++) {
         uint64_t one = process_resident(&bench->system->nodes[i]);
         resident = one > resident ? one : resident;
     }
     report_value(bench->report, "resident", "resident memory of the largest node", "MB", (double)resident / 1e6);
+    return idle;
 }
 
 /* Fails if a point denies all access although no node has failed. A revocation does not wait for a point whose lease
@@ -108,20 +123,38 @@ static lapse_result require_all_leases(const struct bench *bench, const struct l
                       n - deciding, n);
 }
 
+/* Reports the CPU time per revocation, and divides it between lease renewals and the revocation itself. Both run in the
+ * same threads, so the renewals are estimated from the idle usage. That estimate is limited to the measured total. */
+static void report_revocation_cpu(struct bench *bench, struct cpu_usage idle, struct cpu_usage total)
+{
+    struct bench_report *report = bench->report;
+    const double n = bench->settings.writes, scale = total.elapsed_ms / idle.elapsed_ms;
+    const double nodes_renewal_ms = fmin(idle.nodes_ms * scale, total.nodes_ms);
+    const double points_renewal_ms = fmin(idle.points_ms * scale, total.points_ms);
+    report_value(report, "revoke_cpu", "CPU time of the nodes during a revocation", "ms", total.nodes_ms / n);
+    report_value(report, "revoke_cpu_renewals", "the nodes' part for lease renewals, at the idle rate", "ms",
+                 nodes_renewal_ms / n);
+    report_value(report, "revoke_cpu_net", "the nodes' part for the revocation itself", "ms",
+                 (total.nodes_ms - nodes_renewal_ms) / n);
+    report_value(report, "revoke_points_cpu", "CPU time of the points during a revocation", "ms", total.points_ms / n);
+    report_value(report, "revoke_points_cpu_renewals", "the points' part for lease renewals, at the idle rate", "ms",
+                 points_renewal_ms / n);
+    report_value(report, "revoke_points_cpu_net", "the points' part for the revocation itself", "ms",
+                 (total.points_ms - points_renewal_ms) / n);
+}
+
 static lapse_result revoke_all(struct bench *bench, const struct lapse_points *points, uint32_t leader,
-                               struct lapse_error *error)
+                               struct cpu_usage idle, struct lapse_error *error)
 {
     const struct propagation_options options = {.node = leader, .writes = bench->settings.writes};
     struct propagation *propagation = NULL;
-    uint64_t cpu_us = system_cpu_us(bench->system), points_cpu_us = lapse_points_cpu_us(points);
     lapse_result result = propagation_open(bench, &options, &propagation, error);
+    const struct cpu_usage start = read_usage(bench, points, (struct cpu_usage){0});
     if (lapse_is_ok(result))
         result = propagation_run(propagation, error);
+    if (lapse_is_ok(result))
+        report_revocation_cpu(bench, idle, read_usage(bench, points, start));
     propagation_close(propagation);
-    report_value(bench->report, "revoke_cpu", "CPU time of the nodes per revocation", "ms",
-                 (double)(system_cpu_us(bench->system) - cpu_us) / 1e3 / bench->settings.writes);
-    report_value(bench->report, "revoke_points_cpu", "CPU time of the points per revocation", "ms",
-                 (double)(lapse_points_cpu_us(points) - points_cpu_us) / 1e3 / bench->settings.writes);
     return result;
 }
 
@@ -192,6 +225,7 @@ static lapse_result lose_node(struct bench *bench, struct lapse_points *points, 
 static lapse_result run_points(struct bench *bench, struct lapse_error *error)
 {
     struct lapse_points *points = NULL;
+    struct cpu_usage idle = {0};
     uint32_t leader = 1, writes = bench->settings.writes;
     report_setting(bench->report, "points", bench->settings.points);
     report_setting(bench->report, "lease", bench->settings.lease);
@@ -205,12 +239,12 @@ static lapse_result run_points(struct bench *bench, struct lapse_error *error)
         result = bench->system->kind->leader(bench->system, &leader, error);
     if (lapse_is_ok(result)) {
         await_standby_connections(bench->system);
-        measure_idle(bench, points);
+        idle = measure_idle(bench, points);
         cluster_set_wait(bench->system, LAPSE_WAIT_ENFORCED);
         result = require_all_leases(bench, points, error);
     }
     if (lapse_is_ok(result))
-        result = revoke_all(bench, points, leader, error);
+        result = revoke_all(bench, points, leader, idle, error);
     if (lapse_is_ok(result))
         result = require_all_leases(bench, points, error);
     bool is_leader = bench->settings.victim != NULL && strcmp(bench->settings.victim, "leader") == 0;

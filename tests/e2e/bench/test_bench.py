@@ -178,6 +178,7 @@ class BenchTest(unittest.TestCase):
             "overrun": self.no_permit_outlives_its_deadline_when_the_leader_dies,
             "memory": self.the_schema_is_documented,
             "revocation": self.check_latency_breakdown,
+            "points": self.check_renewals_are_separated,
         }.get(scenario, lambda report: None)(report)
 
     def no_permit_outlives_its_deadline_when_the_leader_dies(self, report):
@@ -187,6 +188,16 @@ class BenchTest(unittest.TestCase):
         # Cluster time counts whole milliseconds, and a new leader chooses the later time if it is uncertain
         # (docs/design/time.md#leader-changes). Expiry can therefore be early, but never late.
         self.assertGreaterEqual(report["samples"]["outlived"]["min"], -1000, "a grant expired long before its deadline")
+
+    def check_renewals_are_separated(self, report):
+        values = {name: entry["value"] for name, entry in report["values"].items()}
+        for name in "cpu", "points_cpu":
+            total, renewals, net = (values[f"revoke_{name}{part}"] for part in ("", "_renewals", "_net"))
+            self.assertAlmostEqual(renewals + net, total, delta=total / 100)
+            self.assertGreaterEqual(net, 0)
+            # The renewals continue at the idle rate for at least as long as a revocation is in flight.
+            idle = values[f"rest_{name}"] * report["samples"]["ack"]["mean"]
+            self.assertGreaterEqual(renewals, 0.99 * min(idle, total))
 
     def check_latency_breakdown(self, report):
         self.assertEqual(set(report["parts"]), {"network", "disk", "consensus", "fan_out"})
