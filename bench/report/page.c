@@ -620,47 +620,6 @@ static void write_html(FILE *out, const json_t *result)
     html_end(out, text);
 }
 
-/* Returns the row of a profile for a fault, or NULL if it was not measured. */
-static const json_t *find_row(const json_t *result, const char *profile, const char *fault)
-{
-    const json_t *row;
-    RESULT_FOREACH (result, "rows", row)
-        if (result_is(row, "profile", profile) && result_is(row, "fault", fault) && result_get(row, "enforced") != NULL)
-            return row;
-    return NULL;
-}
-
-/* Writes the median latency on loopback, and a table of the main faults. Writes nothing if one was not measured. */
-static void write_loopback_latency(FILE *out, const json_t *result)
-{
-    static const char *const faults[] = {"none", "follower-killed", "leader-killed", "leader-frozen"};
-    static const struct table table = {.columns = {FAULT_COLUMN,
-                                                   {"Median, ms", "enforced.p50", format_ms},
-                                                   {"p99, ms", "enforced.p99", format_ms},
-                                                   {"Slowest, ms", "enforced.max", format_ms}}};
-    const bool has_agents = find_row(result, "agents", "none") != NULL;
-    const json_t *rows[ARRAY_LEN(faults)];
-    char text[RESULT_TEXT_SIZE];
-    for (size_t i = 0; i < ARRAY_LEN(faults); i++) {
-        rows[i] = find_row(result, has_agents ? "agents" : "idle", faults[i]);
-        if (rows[i] == NULL)
-            return;
-    }
-    const double pause_ms = result_number(rows[0], "disk_pause");
-    fputs("<!-- lapse-bench loopback -->\n", out);
-    fprintf(out, "**On loopback, a revocation is enforced in %s ms** (median) %s.\n",
-            result_format_ms(result_number(rows[0], "enforced.p50"), text),
-            has_agents ? "through `lapse agent` and its revocation stream" : "by embedded guards");
-    if (pause_ms >= result_number(rows[0], "enforced.max") / 2)
-        fprintf(out, "During the slowest revocation without a fault, the disk paused for %s ms.\n",
-                result_format_ms(pause_ms, text));
-    fputc('\n', out);
-    write_titles(out, PAGE_MARKDOWN, &table);
-    for (size_t i = 0; i < ARRAY_LEN(rows); i++)
-        write_row(out, PAGE_MARKDOWN, &table, rows[i]);
-    fputs("\n" BLOCK_END, out);
-}
-
 /* Writes the last sentence of the summary, which counts the errors. A verdict other than "pass" precedes it. */
 static void write_correctness(FILE *out, const json_t *result)
 {
@@ -674,7 +633,6 @@ static void write_correctness(FILE *out, const json_t *result)
 static void write_markdown(FILE *out, const json_t *result)
 {
     char text[TEXT_SIZE];
-    write_loopback_latency(out, result);
     write_correctness(out, result);
     fputs("<!-- lapse-bench verdict -->\n", out);
     write_summary(out, result, print_text);

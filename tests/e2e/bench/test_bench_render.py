@@ -56,6 +56,13 @@ def test_a_row_of_only_one_run_is_shown(compare):
     assert "n=3) | - | - | pass / - |" in output
 
 
+def test_the_markdown_tables_show_the_time_above_the_floor(tmp_path):
+    latencies = {"enforced": {"p50": 102.5, "p99": 150, "max": 1300}, "repair": {"enforced": {"max": 99}}}
+    (tmp_path / "result").write_text(json.dumps(create_result(floor=100, **latencies)))
+    run(BENCH, "render", "--from", "result", "--markdown", "tables", cwd=tmp_path)
+    assert "| Leader frozen | 100 | +2.5 | +50 | +1,200 | -1.0 |" in (tmp_path / "tables").read_text()
+
+
 def test_only_the_conditions_that_differ_are_listed(compare):
     baseline = json.loads((ROOT / "docs/reference/performance.json").read_text())
     result = copy.deepcopy(baseline)

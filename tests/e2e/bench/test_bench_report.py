@@ -299,10 +299,10 @@ class ReportTest(unittest.TestCase):
             rows["idle", "none"]["enforced"]["p50"] = 7.7
             rows["idle", "leader-killed"]["enforced"] |= {"p50": 8.8, "p99": 44, "max": 1100}
             rows["idle", "follower-killed"]["result"] = "fail"
-            row = rows["production", "leader-frozen"]
-            row["floor"] = 100
-            row["enforced"] |= {"p50": 102.5, "p99": 150, "max": 1300}
-            row["repair"]["enforced"]["max"] = 99
+            row = rows["production", "leader-killed"]
+            row["enforced"] |= {"p50": 102, "p99": 150, "max": 1300}
+            row["slowest"]["enforced"]["median"], row["repair"]["enforced"]["median"] = 1200, 99
+            row |= {"targets": {"median": 170}, "result": "fail", "reasons": ["7 wrong denials"]}
 
         self.assertEqual(self.publish(change).returncode, 0)
         self.assertRegex(
@@ -312,18 +312,47 @@ class ReportTest(unittest.TestCase):
             + ".*Lapse missed a target",
         )
         page = (self.dir / "docs/reference/performance.md").read_text()
-        self.assertIn("| Leader frozen | 100 | +2.5 | +50 | +1,200 | -1.0 |", page)
+        self.assertIn("| Leader killed | 8.8 / 44 / 1,100 | 102 / 150 / 1,300 |", page.partition("\n## ")[0])
+        self.assertIn("| Leader killed | 1,200 | 170 | 99 | fail |", page)
+        self.assertIn('"Leader killed": 7 wrong denials', " ".join(page.split()))
+
+    def test_the_comparison_uses_the_same_statistics_for_every_system(self):
+        def change(result, _):
+            for row in result["rows"]:
+                is_etcd, is_frozen = row["system"] == "etcd", row["fault"] == "leader-frozen"
+                first_ms = (20 if row["tuning"] == "tuned" else 40) if is_etcd else 30
+                row |= {"version": "9.9", "incomplete": 5 if is_frozen and first_ms == 40 else 0}
+                for stage, ms in ("first", first_ms), ("last", first_ms + 1):
+                    row[stage] |= {"p50": ms, "client_timeout": False}
+                    if row["fault"] != "none":
+                        row["slowest"][stage]["median"] = ms + (200 if is_frozen else 100)
+                        row["slowest"][stage]["client_timeout"] = is_etcd and is_frozen and stage == "last"
+
+        self.assertEqual(self.publish(change).returncode, 0)
+        for name in "README.md", "docs/reference/performance.md":
+            self.assertIn(
+                "| Lapse 9.9 | 30 / 31 | 130 / 131 | 230 / 231 |\n"
+                "| etcd 9.9, default | 40 / 41 | 140 / 141 | 240 / 241† (5 incomplete) |\n"
+                "| etcd 9.9, tuned | 20 / 21 | 120 / 121 | 220 / 221† |\n",
+                (self.dir / name).read_text(),
+            )
+
+    def test_an_incomplete_run_is_not_published(self):
+        done = self.publish(lambda result, _: result["errors"].append("interrupted"))
+        self.assertIn("incomplete run: interrupted", done.stderr)
+        self.assertFalse((self.dir / "docs/reference/performance.json").exists())
 
     def test_a_result_without_rows_on_loopback_is_not_published(self):
         def change(result, _):
             result["rows"] = [row for row in result["rows"] if row["profile"] != "idle"]
 
-        self.assertIn("the result lacks loopback", self.publish(change).stderr)
+        self.assertIn("the result has no row with profile agents", self.publish(change).stderr)
         self.assertFalse((self.dir / "docs/reference/performance.json").exists())
 
     def test_the_plots_separate_simulated_distance_from_loopback(self):
-        for name, distant in ("failover", "Lapse, production"), ("timeline", "Time above the floor"):
-            loopback, _, rest = (ROOT / f"docs/images/{name}.svg").read_text().partition("With a simulated distance")
+        for flag, distant in ("--svg", "Lapse, production"), ("--timeline", "Time above the floor"):
+            run(BENCH, "render", "--from", ROOT / "docs/reference/performance.json", flag, self.dir / "plot")
+            loopback, _, rest = (self.dir / "plot").read_text().partition("With a simulated distance")
             self.assertIn("etcd", loopback)
             self.assertNotIn(distant, loopback)
             self.assertIn(distant, rest)
