@@ -586,6 +586,9 @@ static void on_standby(void *guard)
 static void run_register(struct client_task *task)
 {
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, register_task);
+    pthread_mutex_lock(&guard->lock);
+    guard_sessions_mark_failed(&guard->sessions);
+    pthread_mutex_unlock(&guard->lock);
     guard_failover_start(guard);
     run_iteration(guard);
 }

@@ -278,7 +278,7 @@ static void resume_termination(struct lapse_guard_session *session, const struct
     session->is_leftover = true; /* The revision at which its grant ended is unknown. */
     guard_sessions_end_by_id(sessions, slice_of(session->id, sizeof session->id), &end, &now);
     if (saved->failure.len > 0 && slice_to_cstr(saved->failure, failure, sizeof failure))
-        guard_sessions_fail(sessions, session, failure);
+        session->failure = mem_strdup(failure); /* See guard_sessions_mark_failed. */
 }
 
 struct lapse_guard_session *guard_session_restore(struct lapse_guard *guard, const struct handover_session *saved,

@@ -372,6 +372,15 @@ void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_ses
         mark_unverified(sessions, session);
 }
 
+void guard_sessions_mark_failed(struct guard_sessions *sessions)
+{
+    for (struct lapse_guard_session *next, *session = TAILQ_FIRST(&sessions->ending); session != NULL; session = next) {
+        next = TAILQ_NEXT(session, in_ending);
+        if (session->failure != NULL)
+            mark_unverified(sessions, session);
+    }
+}
+
 /* --- Moving ------------------------------------------------------------------------------------------------------- */
 
 void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_session *session,

@@ -273,6 +273,9 @@ void guard_sessions_list_grants(struct guard_sessions *sessions);
 /* Adds each session to the unverified set that a command can cover without covering one of the listed grants, such as
  * one whose presenter is not its subject. Open sessions stay open. Returns true if there is such a session. */
 bool guard_sessions_expose_uncovered(struct guard_sessions *sessions);
+/* Adds the closing sessions that have inherited a failure to the unverified set. Call it once all sessions are
+ * restored, because an aggregate covers only the sessions that are already closing (E6). */
+void guard_sessions_mark_failed(struct guard_sessions *sessions);
 /* Returns the reason for which a session is in the unverified set. */
 const char *session_failure(const struct lapse_guard_session *session);
 /* Dequeues the next pending callback. Returns its session and sets `*call`, or returns NULL if none is pending. */

@@ -14,7 +14,7 @@ import pytest
 from tests.e2e.agent import envoy
 from tests.e2e.agent.restarts import STEPS, Program, WebProxy, is_closed
 from tests.support import harness
-from tests.support.harness import Cluster, eventually, free_ports, spiffe_id
+from tests.support.harness import Cluster, eventually, free_ports, principal, spiffe_id
 from tests.support.proxies import fetch
 
 KINDS = WebProxy, Program
@@ -168,6 +168,22 @@ def test_G5_no_fault_during_a_restart_causes_a_false_success(cluster, kind, step
         if not fault.startswith("SIG"):
             eventually("the restart is complete", lambda: "kept_sessions=" in site.agent.log())
             assert_supervised(cluster, other, bystander)
+
+
+def test_G11_many_failed_terminations_fail_no_other_revocation_after_a_restart(cluster):
+    with Program(cluster) as site:
+        grant, other = site.grant(), site.grant(subject=principal("dev2"))
+        *_, client = [site.open(grant) for _ in range(300)]
+        site.obeys.clear()
+        barrier = commit(cluster, "revoke", grant.id)
+        wait_failed(cluster, barrier, client)
+        before = {each.instance for each in cluster.exposures(site.name)}
+        site.restart()
+        eventually("the successor reports", lambda: before.isdisjoint(e.instance for e in cluster.exposures(site.name)))
+        cluster.lapse("operator", "revoke", other.id, "--reason", "laptop lost")
+        wait_failed(cluster, barrier, client)
+        site.obeys.set()
+        wait_enforced(cluster, barrier, client)
 
 
 def test_a_revocation_waits_for_the_successor(cluster):
