@@ -267,13 +267,11 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
         return refuse_value(AGENT_NO_MAP, detail, "map", slice_str("none"), "matches");
     if (map->is_public)
         return AGENT_PUBLIC;
-    /* A logout locks the certificate's key, so a principal alone may neither identify a user nor satisfy a binding. */
+    /* Locks and logouts apply to the presented certificate, even if a token or a header identifies the subject. */
     if (request->principal.len > 0 && request->certificate.len == 0) {
         (void)snprintf(detail, AGENT_DETAIL_SIZE,
                        "the check lacks the client's certificate; set include_peer_certificate in Envoy");
-        if (map_uses(map, AGENT_SOURCE_PRINCIPAL) || map_uses(map, AGENT_CERTIFICATE_SPIFFE_ID) ||
-            map_uses(map, AGENT_CERTIFICATE_SHA256))
-            return AGENT_NO_VALUE;
+        return AGENT_NO_VALUE;
     }
     enum agent_refusal refusal = expand_subject(map, &attributes, check, detail);
     if (refusal == AGENT_MAPPED)

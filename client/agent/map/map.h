@@ -107,8 +107,7 @@ enum agent_refusal {
 
 #define AGENT_DETAIL_SIZE 160
 
-/* Maps a request. Returns AGENT_MAPPED and fills `check`, or returns a refusal with a human-readable `detail`. It also
- * sets `detail` if a missing setting may cause the guard to deny a mapped request. */
+/* Maps a request. Returns AGENT_MAPPED and fills `check`, or returns a refusal with a human-readable `detail`. */
 enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct agent_request *request,
                                     struct agent_check_request *check, char detail[AGENT_DETAIL_SIZE]);
 /* Validates the subject, resource and action. Returns AGENT_MAPPED, AGENT_NO_SUBJECT or AGENT_BAD_VALUE. */

@@ -95,12 +95,13 @@ def test_only_a_valid_jwt_identifies_a_user(stack, proxy_class):
         (Envoy, "${client.certificate.spiffe-id}", True),
         (EnvoyGrpc, "${source.principal}", True),
         (EnvoyGrpc, "${source.principal}", False),
+        (EnvoyGrpc, "user:${query:user}", False),
     ],
 )
 def test_G5_a_certificate_is_accepted_only_if_a_logout_ends_its_access(stack, proxy_class, subject, sends_certificate):
     def open_stream():
         client = stack.enter_context(context.wrap_socket(site.connect(port=site.proxy.tls_port)))
-        return client, site.get("/stream/1", [("Host", "payroll.example")], client)
+        return client, site.get("/stream/1?user=dev3", [("Host", "payroll.example")], client)
 
     issuer, cluster = stack.enter_context(Issuer()), stack.enter_context(LoginCluster())
     cluster.apply_issuer(issuer)

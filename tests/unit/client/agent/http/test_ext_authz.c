@@ -21,7 +21,7 @@ static const struct agent_proxy proxy = {
     .kind = AGENT_PROXY_ENVOY,
     .headers = {.address = "X-Real-IP", .certificate = "X-Client-Certificate", .connection = "X-Client-Connection"}};
 static struct buf message;
-static const char *omitted_header = "";
+static const char *omitted_header = "", *peer_principal = "";
 
 static void put_text(struct wire_writer *writer, uint32_t field, const char *text)
 {
@@ -51,7 +51,7 @@ static void make_check(const char *path, const char *user)
     wire_end(&writer, socket);
     wire_end(&writer, address);
     put_text(&writer, 2, "a service");
-    put_text(&writer, 4, "spiffe://example.org/ns/front");
+    put_text(&writer, 4, peer_principal);
     wire_end(&writer, source);
     size_t destination = wire_begin(&writer, 2);
     address = wire_begin(&writer, 1), socket = wire_begin(&writer, 1);
@@ -92,6 +92,7 @@ Test(ext_authz, a_check_request_is_read_by_its_field_numbers)
 {
     struct agent_request request;
     struct slice user;
+    peer_principal = "spiffe://example.org/ns/front";
     make_check("/reports/q3", "dev1");
     expect(ext_authz_decode(buf_slice(&message), &request));
     agent_proxy_read_envoy_client(&proxy, &request);
@@ -334,7 +335,8 @@ Test(ext_authz_call, a_denial_names_the_missing_setting)
     static const char *const cases[][2] = {{"x-real-ip", "http.address-header"},
                                            {"x-client-connection", "http.connection-header"},
                                            {"", "include_peer_certificate"}};
-    fake_guard_grant(&t.guard, "user:dev1", "web/reports/q3", "read")->spiffe_id = "spiffe://example.org/ns/front";
+    (void)fake_guard_grant(&t.guard, "user:dev1", "web/reports/q3", "read");
+    peer_principal = "spiffe://example.org/ns/front";
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         omitted_header = cases[i][0];
         make_check("/reports/q3", "dev1");

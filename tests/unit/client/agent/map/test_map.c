@@ -581,10 +581,10 @@ Test(agent_map, a_cached_certificate_is_never_mistaken_for_another)
     expect_neq(memcmp(first[0].key_sha256, first[1].key_sha256, 32), 0);
 }
 
-Test(agent_map, a_principal_without_its_certificate_identifies_no_user)
+Test(agent_map, G5_a_principal_without_its_certificate_is_denied)
 {
     const char *const subjects[] = {"${source.principal}", "${client.certificate.spiffe-id}",
-                                    "user:${client.certificate.sha256}"};
+                                    "user:${client.certificate.sha256}", "user:dev1"};
     add_map("all", "/*", "web/x");
     ask_for("/x");
     request.principal = slice_str("spiffe://example.org/ns/web");
@@ -593,9 +593,6 @@ Test(agent_map, a_principal_without_its_certificate_identifies_no_user)
         expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_NO_VALUE, "%s", subjects[i]);
         expect_not_null(strstr(detail, "include_peer_certificate"));
     }
-    set_setting("all", "subject", "user:dev1");
-    expect_eq(agent_maps_apply(&maps, &request, &question, detail), AGENT_MAPPED, "%s", detail);
-    expect_str_eq(question.spiffe_id, "");
 }
 
 static enum agent_refusal tell_connection(const char *text)
