@@ -372,6 +372,8 @@ static void apply_notice(const struct database_notice *notice)
     if (notice->reason != NULL) {
         access->phase = access->phase == UNLISTED ? UNLISTED : ENDING;
         access->reason = notice->reason;
+        if (strcmp(notice->reason, "EXPIRED") == 0 || strcmp(notice->reason, "COMPLETED") == 0)
+            access->at.move = MOVE_ALLOWED;
         access->revision = notice->revision;
         access->ending_us = notice->time_us;
     } else {
@@ -482,10 +484,13 @@ static void adopt_under(struct provisioned_access *access, const char *subject, 
         .pinned = true,
         .unrecorded = true,
         .adopts = true};
-    if (origin_describe(&access->at, access->phase == UNLISTED, description) &&
-        !lapse_is_ok(
+    if (!origin_describe(&access->at, access->phase == UNLISTED, description))
+        return;
+    if (!lapse_is_ok(
             lapse_guard_session_begin(access->database->options.guard, &options, &decision, &access->session, &error)))
         log_access(LOG_WARN, "cannot report a database role that is still usable; retrying", access, error.message);
+    else if (describe_unenforceable(decision.verdict) != NULL) /* Such a grant has given no role. */
+        access->at.move = MOVE_ALLOWED;
 }
 
 struct adoption {

@@ -7,7 +7,8 @@
  * changes nothing:
  *
  *   UNLISTED --an active grant has given the role again--> gone: that access covers the connections
- *            --the same, but the earlier process has missed a lock--> ENDING, which keeps the role
+ *            --the same, but after a lock, or a revocation of its own grant--> ENDING, which keeps the role
+ *            --the same, but its own grant is another active one--> UNLISTED, with a guard session under that grant
  *            --the account may get the role--> ENDING
  *            --the account has neither the role nor a connection from the time when it had it--> gone
  *            --otherwise--> UNLISTED, with a guard session that is an exposure once its grant has ended */
@@ -94,14 +95,14 @@ static bool find_use(struct provisioned_access *access, int64_t since_us, char f
     return true;
 }
 
-/* Returns true if an active grant allows the same role, and the provisioner has (`is_ours`) or has not yet given it. */
-static bool has_open_access(const struct provisioned_access *unlisted, bool is_ours)
+/* Returns an open access with the same role, which the provisioner has (`is_ours`) or has not yet given, or NULL. */
+static const struct provisioned_access *find_open_access(const struct provisioned_access *unlisted, bool is_ours)
 {
     const struct provisioned_access *access;
     TAILQ_FOREACH (access, &unlisted->database->accesses, entry)
         if (access->phase == OPEN && access->at.is_ours == is_ours && server_access_is_same(&access->at, &unlisted->at))
-            return true;
-    return false;
+            return access;
+    return NULL;
 }
 
 /* Clears the start of the account's history, because an earlier process may have given it a role before that. */
@@ -133,32 +134,47 @@ static bool has_missed_lock(const struct provisioned_access *access)
     return guard_has_missed_lock(database->options.guard, &query);
 }
 
+/* Advances an access whose role `open` has given again, and may free it. The earlier process may have admitted the
+ * connections under this access's grant, so they must not outlive its revocation (G5). */
+static void step_given_again(struct provisioned_access *access, const struct provisioned_access *open)
+{
+    clear_history(access);
+    if (has_missed_lock(access)) {
+        start_termination(access, "LOCKED");
+    } else if (access->at.move == MOVE_ALLOWED ||
+               (access->session == NULL && strcmp(access->at.grant, open->at.grant) == 0)) {
+        access_release(access, NULL);
+        access_forget(access);
+    } else if (access->at.move == MOVE_UNLESS_REVOKED && access->session == NULL) {
+        access_adopt(access);
+    } else {
+        start_termination(access, "NO_GRANT");
+    }
+}
+
 /* Advances the access by one step in the diagram at the top of this file, and may free it. Returns false if a server
  * failed. */
 static bool step_access(struct provisioned_access *access, int64_t since_us)
 {
     const struct servers *servers = &access->database->servers;
+    const struct provisioned_access *open = find_open_access(access, true);
     char found[REMAINING_ACCESS_SIZE] = "";
-    if (has_open_access(access, true)) {
-        clear_history(access);
-        if (has_missed_lock(access)) {
-            start_termination(access, "LOCKED");
-            return true;
-        }
-    } else {
-        if (has_open_access(access, false)) /* A later round gives the role or refuses it. */
-            return true;
-        access->at.is_known = database_has_role(access->database, access->at.account, NULL);
-        const lapse_result admitted = servers->kind->admit(servers_primary(servers), &access->at, &access->error);
-        if (lapse_is_ok(admitted)) {
-            start_termination(access, "NO_GRANT");
-            return true;
-        }
-        if (admitted.code != LAPSE_FAILED_PRECONDITION || !find_use(access, since_us, found)) {
-            if (access->session != NULL)
-                lapse_guard_session_failed(access->session, access->error.message);
-            return false;
-        }
+    if (open != NULL) {
+        step_given_again(access, open);
+        return true;
+    }
+    if (find_open_access(access, false) != NULL) /* A later round gives the role or refuses it. */
+        return true;
+    access->at.is_known = database_has_role(access->database, access->at.account, NULL);
+    const lapse_result admitted = servers->kind->admit(servers_primary(servers), &access->at, &access->error);
+    if (lapse_is_ok(admitted)) {
+        start_termination(access, "NO_GRANT");
+        return true;
+    }
+    if (admitted.code != LAPSE_FAILED_PRECONDITION || !find_use(access, since_us, found)) {
+        if (access->session != NULL)
+            lapse_guard_session_failed(access->session, access->error.message);
+        return false;
     }
     if (found[0] == '\0') {
         access_release(access, NULL);

@@ -180,6 +180,10 @@ static void visit_roles_of(const struct unverified_search *search, const struct 
         return;
     (void)snprintf(access.subject, sizeof access.subject, "%s", grant->subject);
     (void)snprintf(access.grant, sizeof access.grant, "%s", id);
+    if (*id != '\0' && grant->state == LAPSE_STATE_ACTIVE)
+        access.move = MOVE_UNLESS_REVOKED;
+    else if (*id != '\0' && (grant->state == LAPSE_STATE_EXPIRED || grant->state == LAPSE_STATE_COMPLETED))
+        access.move = MOVE_ALLOWED;
     for (uint32_t i = 0; i < database->n_roles; i++) {
         memcpy(access.role, database->roles[i].name, sizeof access.role);
         if (grant_allowed_role(database, grant, &access))

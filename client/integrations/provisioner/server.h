@@ -29,6 +29,8 @@ struct server_access {
     char role[LIMIT_PROVISIONER_NAME + 1];
     char subject[LIMIT_SUBJECT + 1], action[LIMIT_ACTION + 1];
     char grant[27];
+    /* For a role that an earlier process may have given: whether its connections may continue under another grant. */
+    enum { MOVE_FORBIDDEN, MOVE_UNLESS_REVOKED, MOVE_ALLOWED } move;
     int64_t deadline_ms; /* Milliseconds since 1970, or 0 if unknown. */
     /* Lapse has given the role, or may have given it in an earlier process or in an unconfirmed attempt. */
     bool is_ours;

@@ -3,6 +3,7 @@ connection outlives the grant."""
 
 import base64
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -265,6 +266,32 @@ role.write = orders_write
             self.provisioner.start()
             wait_scanned(self.cluster, self.resource)
             self.assertEqual(session.ask("SELECT 1"), "1")
+
+    @starts_own_provisioner
+    def test_G5_a_restart_moves_no_connection_of_a_revoked_grant_to_another_grant(self):
+        self.provisioner = self.start_provisioner("moved").wait_settled().restart_as_container("db1")
+        for command, is_stopped in itertools.product(("revoke", "finish"), (True, False)):
+            first = self.grant(duration_ms=600_000)
+            with self.subTest(command, is_stopped=is_stopped), self.server.session("dev1", "orders") as session:
+                self.assertEqual(session.ask("SELECT 1"), "1")
+                second = self.grant(duration_ms=1_200_000)
+                self.provisioner.stop()
+                if not is_stopped:
+                    self.provisioner.start()
+                    wait_scanned(self.cluster, self.resource)
+                    self.assertEqual(session.ask("SELECT 1"), "1")
+                if command == "revoke":
+                    self.revoke(first, code=ABSENT if is_stopped else 0)
+                else:
+                    self.cluster.grants("dev1", "Complete", grant_id=first.id)
+                if is_stopped:
+                    self.provisioner.start()
+                    wait_scanned(self.cluster, self.resource)
+                # This barrier also waits for all earlier terminations.
+                self.revoke(self.cluster.request_active(resource=self.resource, actions=["connect"]))
+                self.assertEqual(len(self.server.backends("dev1")), 0 if command == "revoke" else 1)
+                self.assertTrue(self.can_connect("dev1"))
+            self.revoke(second)
 
     @starts_own_provisioner
     def test_dedicated_account_cannot_log_in_without_a_grant(self):
