@@ -29,6 +29,8 @@
 #define RETRY_MS 500
 /* Maximum number of bindings under grants with a use limit whose connections are checked in each of these intervals. */
 #define COUNTED_PER_RETRY 256
+/* The time in which a restarted agent reads the checks that have waited in the kernel, whose order is unknown. */
+#define BACKLOG_US 2000000
 
 #define LAST_USE "the request that consumed the grant's last use may still be in progress"
 #define NOT_KNOWN "the agent allowed a request without knowing its TCP connection, and so cannot close it"
@@ -63,6 +65,7 @@ struct connection {
     /* Family 0 marks the placeholder for all requests of one grant whose TCP connection is unknown. */
     struct agent_connection where;
     int64_t checked_us;
+    int64_t received_us; /* When the agent received the newest check for this connection. */
     /* The hashes of the first request's subject and client address. */
     uint64_t subject_hash, address_hash;
     uint32_t n_bindings;
@@ -82,6 +85,7 @@ struct connections {
     struct connections_config config;
     pthread_mutex_t lock; /* Protects the members up to `ending_lock`, and everything reachable from them. */
     uint64_t last_binding_id;
+    int64_t ordered_from_us; /* The end of BACKLOG_US; INT64_MAX from a restart until its first admission. */
     uint32_t n_exact_bindings;
     uint32_t shares[SHARES]; /* The numbers of exact bindings, by the hash of their subject. */
     /* The directory that was passed to point_location; "" if there is none, or if the location has been discarded. */
@@ -252,6 +256,7 @@ struct admission {
     bool is_counted;           /* The grant has a use limit. */
     uint8_t key[SHA256_BYTES]; /* The key of an exact binding for this request. */
     uint64_t subject_hash, address_hash;
+    int64_t received_us;
     struct lapse_guard_decision *decision;
     char *detail;
 };
@@ -306,6 +311,18 @@ static struct connection *get_untracked(struct connections *connections, const s
     return get_connection(connections, &unknown, hash_keyed(slice_str(admission->decision->grant)));
 }
 
+/* Records a check, and returns false if a later request may have overtaken it. The proxy may have given up on such a
+ * check, or the client may have reconnected from the same port, so it does not prove that any request is complete. */
+static bool record_order(struct connections *connections, struct connection *connection, int64_t received_us)
+{
+    if (connections->ordered_from_us == INT64_MAX)
+        connections->ordered_from_us = received_us + BACKLOG_US;
+    if (received_us < connection->received_us)
+        return false;
+    connection->received_us = received_us;
+    return received_us >= connections->ordered_from_us;
+}
+
 /* Returns the connection that will carry the request, or denies the request and returns NULL. Sets `*is_idle` if all
  * earlier requests on the connection are complete. */
 static struct connection *find_connection(struct connections *connections, const struct admission *admission,
@@ -347,8 +364,10 @@ static struct connection *find_connection(struct connections *connections, const
                              "make the load balancer use one connection for each client");
     /* A connection that was upgraded to HTTP/2 reports HTTP/1 for its first request, which may be checked late. */
     connection->where.is_sequential = connection->where.is_sequential && where.is_sequential;
+    const bool is_newest = record_order(connections, connection, admission->received_us);
     /* With Multipath TCP, an earlier response may still be queued on another subflow. */
-    *is_idle = connection->where.is_sequential && found.unconfirmed == 0 && connection->where.mptcp_token == 0;
+    *is_idle =
+        is_newest && connection->where.is_sequential && found.unconfirmed == 0 && connection->where.mptcp_token == 0;
     return connection;
 }
 
@@ -462,11 +481,12 @@ static bool admit_request(struct connections *connections, const struct admissio
 }
 
 bool connections_admit(struct connections *connections, const struct agent_connection *where,
-                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision,
-                       char detail[AGENT_DETAIL_SIZE])
+                       const struct lapse_guard_query *query, bool counted, int64_t received_us,
+                       struct lapse_guard_decision *decision, char detail[AGENT_DETAIL_SIZE])
 {
     struct admission admission = {.query = query,
                                   .is_counted = counted,
+                                  .received_us = received_us,
                                   .subject_hash = hash_keyed(slice_str(decision->subject)),
                                   .address_hash = hash_keyed(slice_str(query->address)),
                                   .decision = decision,
@@ -832,6 +852,7 @@ lapse_result connections_restore(struct connections *connections, const struct h
 {
     struct handover_binding saved;
     bool has_untracked = handover->table.guard.abandoned.len > 0;
+    connections->ordered_from_us = INT64_MAX;
     for (struct slice rest = handover->table.bindings; handover_binding_next(&rest, &saved);) {
         restore_binding(connections, &saved);
         has_untracked |= saved.family == 0;

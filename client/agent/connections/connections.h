@@ -71,10 +71,10 @@ lapse_result connections_restore(struct connections *connections, const struct h
  * - BUSY: too many sessions are open.
  *
  * Set `counted` if the grant counts uses. In that case, also call this before spending the use, so that no termination
- * in between is missed. */
+ * in between is missed. `received_us` is the boot time at which the agent received the check. */
 bool connections_admit(struct connections *connections, const struct agent_connection *where,
-                       const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision,
-                       char detail[AGENT_DETAIL_SIZE]);
+                       const struct lapse_guard_query *query, bool counted, int64_t received_us,
+                       struct lapse_guard_decision *decision, char detail[AGENT_DETAIL_SIZE]);
 
 /* The guard's termination callback for sessions of this module. */
 void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);

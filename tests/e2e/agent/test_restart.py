@@ -12,7 +12,7 @@ import grpc
 import pytest
 
 from tests.e2e.agent import envoy
-from tests.e2e.agent.restarts import STEPS, Program, WebProxy, is_closed
+from tests.e2e.agent.restarts import JSON, STEPS, Program, WebProxy, is_closed
 from tests.support import harness
 from tests.support.harness import Cluster, eventually, free_ports, principal, spiffe_id
 from tests.support.proxies import fetch
@@ -184,6 +184,36 @@ def test_G11_many_failed_terminations_fail_no_other_revocation_after_a_restart(c
         wait_failed(cluster, barrier, client)
         site.obeys.set()
         wait_enforced(cluster, barrier, client)
+
+
+@pytest.mark.parametrize("waits_for", ["cluster", "successor"])
+def test_G5_a_late_check_does_not_unbind_the_next_request_of_its_connection(cluster, waits_for):
+    def send_check(grant, **fields):
+        caller = site.enter_context(contextlib.closing(site.connect()))
+        query = {"subject": principal("dev1"), "resource": grant.resource, "action": "read"}
+        caller.request("POST", "/v1/check", json.dumps(query | site.register(server) | fields).encode(), JSON)
+        return caller
+
+    def assert_allowed(caller):
+        assert json.load(caller.getresponse())["reason"] == "ALLOWS"
+
+    with WebProxy(cluster) as site:
+        earlier, grant = site.grant(), site.grant()
+        site.open(grant)
+        client, server = map(site.enter_context, site.try_open(earlier, site.connect())[1:])
+        if waits_for == "cluster":
+            site.link.forwards.clear()
+            late = send_check(earlier, revision=site.grant().revision)
+            assert fetch(site.agent.port, "/healthz")[0] == 200
+            assert_allowed(send_check(grant))
+            site.link.heal()
+        else:
+            with site.restarting("between"):  # The order of a proxy's connections is not that of its checks.
+                *callers, late = map(send_check, (earlier, grant, earlier))
+            for each in callers:
+                assert_allowed(each)
+        assert_allowed(late)
+        assert_supervised(cluster, grant, client)
 
 
 def test_a_revocation_waits_for_the_successor(cluster):

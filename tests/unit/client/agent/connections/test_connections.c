@@ -267,7 +267,7 @@ static bool admit_request(const struct agent_connection *connection, const char 
 {
     const struct lapse_guard_query query = {.subject = "user:dev1", .resource = resource, .action = "read"};
     expect(lapse_guard_check(&guard, &query, &decision));
-    return connections_admit(connections, connection, &query, false, &decision, detail);
+    return connections_admit(connections, connection, &query, false, 0, &decision, detail);
 }
 
 static void end_session(uint32_t i, const char *reason)
