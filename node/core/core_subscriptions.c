@@ -7,6 +7,7 @@
 #include "proto/api/convert.h"
 #include "proto/grant/lock.h"
 #include "proto/lapse/v1/enforcement.pb.h"
+#include "store/point_locks.h"
 
 /* Maximum size of a slice of a snapshot. Between two slices, the edge waits until the connection is writable. The
  * response buffer always has space for one item beyond this size. */
@@ -154,14 +155,36 @@ static bool is_in_snapshot(const struct core_call *call, const struct object *ob
 }
 
 /* Adds a SubscribeResponse, as field 1 of a list that the edge splits again. */
-static lapse_result add_lock(struct core_call *call, const struct object *object)
+static lapse_result add_lock(struct core_call *call, struct slice lock)
 {
     struct wire_writer writer = wire_writer(&call->response);
     size_t mark = wire_begin(&writer, 1);
     wire_put_uint(&writer, lapse_v1_SubscribeResponse_epoch_tag, call->epoch);
-    wire_put_bytes(&writer, lapse_v1_SubscribeResponse_snapshot_lock_tag, object->value);
+    wire_put_bytes(&writer, lapse_v1_SubscribeResponse_snapshot_lock_tag, lock);
     wire_end(&writer, mark);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
+}
+
+/* A lock on a point terminates all of its sessions, so a point that may have missed one receives a lifted lock on all
+ * resources. A later lock fences the instance that receives this snapshot. */
+static lapse_result add_missed_point_lock(struct core_call *call)
+{
+    const struct core_registration *point = &call->state.subscription.registration;
+    const struct lock lock = {.name = slice_str("point:*"),
+                              .kind = LOCK_RESOURCE,
+                              .target = slice_str("*"),
+                              .reason = slice_str("the enforcement point was locked"),
+                              .lifted = slice_str("lifted"),
+                              .revision = store_point_locked_until(core_call_store(call), slice_str(call->principal),
+                                                                   point->id, point->locations)};
+    if (lock.revision == 0)
+        return lapse_ok();
+    struct buf encoded;
+    buf_init(&encoded, LIMIT_MESSAGE_OUT);
+    CHECK(lapse_is_ok(lock_encode(&lock, &encoded)));
+    const lapse_result result = add_lock(call, buf_slice(&encoded));
+    buf_free(&encoded);
+    return result;
 }
 
 /* Returns the lock that follows the cursor, or NULL. Locks may be added and removed between two slices, so the cursor
@@ -190,7 +213,7 @@ void core_subscriptions_scan_locks(struct core_call *call)
     while ((object = find_next_lock(call)) != NULL && !is_slice_full(call) && n_visited++ < SLICE_LOCKS_MAX &&
            lapse_is_ok(result)) {
         if (is_in_snapshot(call, object))
-            result = add_lock(call, object);
+            result = add_lock(call, object->value);
         if (state->last_lock.name == NULL)
             state->last_lock.name = core_call_alloc(call, LIMIT_OBJECT_NAME);
         CHECK(object->name.len <= LIMIT_OBJECT_NAME);
@@ -199,5 +222,7 @@ void core_subscriptions_scan_locks(struct core_call *call)
         state->last_lock.kind = object->kind;
     }
     state->has_more = object != NULL;
+    if (lapse_is_ok(result) && !state->has_more && !state->is_watch)
+        result = add_missed_point_lock(call);
     core_call_finish(call, result);
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/model.h"
 
 static struct barrier_item *edit_barrier(struct barriers *barriers, uint32_t item)
 {
@@ -36,7 +37,20 @@ static void retire_block(struct barriers *barriers, struct receipt_block *block)
     barriers->retired[barriers->n_retired++] = block;
 }
 
+static bool is_point_lock(struct slice encoded)
+{
+    struct selector selector = {0};
+    return encoded.len > 0 && selector_read(encoded, &selector) && selector.kind == SELECT_POINT_LOCK;
+}
+
 /* Removal */
+
+static void remove_point_lock(struct barriers *barriers, uint32_t item)
+{
+    for (uint32_t i = 0; i < barriers->n_point_locks; i++)
+        if (barriers->point_locks[i] == item)
+            barriers->point_locks[i] = barriers->point_locks[--barriers->n_point_locks];
+}
 
 static void drop_oldest(struct store *store, struct barrier_list *list)
 {
@@ -62,6 +76,8 @@ static void drop_oldest(struct store *store, struct barrier_list *list)
                 points_erase(&store->points, entry->point);
             }
         }
+        if (is_point_lock(store_string(store, receipts->selector)))
+            remove_point_lock(barriers, item);
         strings_unref(&store->strings, receipts->selector);
         retire_block(barriers, receipts->block);
         slabs_release(&barriers->receipt_lists, stored->receipt_list);
@@ -121,6 +137,15 @@ void receipt_list_add_point(struct store *store, struct receipt_list *receipts, 
     receipts->counts[NO_RECEIPT]++;
     instance->refs++;
     instance->waits++;
+}
+
+void barrier_index_selector(struct store *store, uint32_t item)
+{
+    struct barriers *barriers = &store->barriers;
+    if (!is_point_lock(store_string(store, receipt_list_of(barriers, item)->selector)))
+        return;
+    ARRAY_GROW(barriers->point_locks, barriers->n_point_locks, barriers->point_locks_capacity);
+    barriers->point_locks[barriers->n_point_locks++] = item;
 }
 
 /* Creates the waiting entries for the first `n` points in `barriers->matched`. */
@@ -193,6 +218,7 @@ void barrier_insert_unfinished(struct store *store, struct grant_id grant, struc
         drop_oldest(store, &barriers->completed);
     struct receipt_list *receipts = add_open(barriers, item);
     receipts->selector = stored_selector;
+    barrier_index_selector(store, item);
     count_open_entries(barriers, receipts);
     barrier_commit(store, item, OUTCOME_PENDING);
 }

@@ -34,8 +34,10 @@ void barrier_commit(struct store *store, uint32_t item, enum outcome outcome);
 /* Removes at most `max` barriers whose retention period is over. */
 void barriers_evict(struct store *store, uint32_t max, int64_t now_ms);
 
-/* A restore also builds receipt lists with the next two functions. */
+/* A restore also builds receipt lists with the next three functions. */
 
+/* Adds the barrier to `point_locks` if it belongs there. Call it once, when its receipt list has the selector. */
+void barrier_index_selector(struct store *store, uint32_t item);
 /* Initializes the entry at `position` to wait for the point with this item. */
 void receipt_list_add_point(struct store *store, struct receipt_list *receipts, uint32_t position, uint32_t point);
 /* Stores a receipt of barrier `receipt->barrier` in the waiting entry at `position`. */

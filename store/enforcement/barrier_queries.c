@@ -1,10 +1,12 @@
 #include "store/enforcement/barrier_queries.h"
 
+#include "base/minmax.h"
 #include "proto/model.h"
 #include "store/enforcement/exposure_match.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
+#include "store/point_locks.h"
 #include "store/tasks/tasks.h"
 
 static void visit_exposures(const struct store *store, uint32_t item, store_exposure_cb visit, void *arg)
@@ -174,4 +176,40 @@ bool store_barrier_receipts(const struct store *store, uint64_t id, store_receip
         visit(arg, &receipt, store_string(store, point->id));
     }
     return true;
+}
+
+/* Returns true if an instance of the point that the barrier's lock names may have left sessions at `locations`. */
+static bool has_left_sessions(const struct store *store, uint32_t item, struct exposure_range exposures,
+                              struct slice locations)
+{
+    const struct receipt_block *block = block_of(store, item);
+    for (uint32_t i = 0; block != NULL && i < block->n; i++) {
+        const struct point_item *instance = points_at(&store->points, block->entries[i].point);
+        if (point_is_registered(instance) && locations_overlap(store_string(store, instance->locations), locations))
+            return true;
+    }
+    for (uint32_t i = exposures.first; i < exposures.end; i++)
+        if (locations_overlap(exposure_at(store, i)->locations, locations))
+            return true;
+    return false;
+}
+
+uint64_t store_point_locked_until(const struct store *store, struct slice principal, struct slice id,
+                                  struct slice locations)
+{
+    const struct barriers *barriers = &store->barriers;
+    uint64_t revision = 0;
+    for (uint32_t i = 0; i < barriers->n_point_locks; i++) {
+        const uint32_t item = barriers->point_locks[i];
+        const struct receipt_list *receipts = receipt_list_of(barriers, item);
+        struct selector selector = {0};
+        if (barrier_at(barriers, item)->outcome == OUTCOME_ENFORCED)
+            continue;
+        CHECK(selector_read(store_string(store, receipts->selector), &selector));
+        if (slice_equal(selector.point, id) ||
+            has_left_sessions(store, item, exposures_of_point(store, principal, selector.point), locations))
+            revision =
+                max_u64(revision, barrier_is_open(barriers, item) ? store->revision : u48_get(receipts->done_revision));
+    }
+    return revision;
 }

@@ -1,4 +1,5 @@
-/* The outcome of a barrier. The source file also implements the queries about barriers of store/points.h. */
+/* The outcome of a barrier. The source file also implements the queries of store/points.h about barriers, and
+ * store/point_locks.h. */
 #ifndef LAPSE_STORE_ENFORCEMENT_BARRIER_QUERIES_H
 #define LAPSE_STORE_ENFORCEMENT_BARRIER_QUERIES_H
 

@@ -168,6 +168,7 @@ static void insert_receipt_list(struct store *store, uint32_t item, const struct
     entry->done_revision = u48_of(barrier->done_revision);
     entry->block = barrier->points == 0 ? NULL : receipt_block_new(barriers, barrier->points);
     barrier_at(barriers, item)->receipt_list = receipt_list;
+    barrier_index_selector(store, item);
     barriers->n_entries += weight;
     if (barrier->done_revision != 0)
         return; /* restore_points_link() adds a completed barrier to its list later. */

@@ -39,6 +39,7 @@ void barriers_free(struct barriers *barriers)
     slabs_free(&barriers->receipt_lists);
     table_free(&barriers->table);
     free(barriers->matched);
+    free(barriers->point_locks);
     *barriers = (struct barriers){0};
 }
 

@@ -86,6 +86,8 @@ struct barriers {
     uint32_t n_open_entries; /* Number of receipt entries of open barriers, counted like `n_entries`. */
     uint32_t *matched;       /* Scratch array of point items. */
     uint32_t matched_capacity;
+    uint32_t *point_locks; /* The items of the barriers of locks on enforcement points, in no order; derived. */
+    uint32_t n_point_locks, point_locks_capacity;
     uint32_t generation;
     bool frozen;
     struct receipt_block **retired; /* Replaced blocks of receipts that the current or last snapshot view refers to. */

@@ -170,6 +170,24 @@ def test_G5_no_fault_during_a_restart_causes_a_false_success(cluster, kind, step
             assert_supervised(cluster, other, bystander)
 
 
+@each_kind
+def test_G5_a_lifted_lock_on_the_point_closes_only_its_sessions_from_before_the_lock(cluster, kind):
+    with kind(cluster) as site, kind(cluster) as neighbor:
+        grant, other = site.grant(), neighbor.grant()
+        client, bystander = site.open(grant), neighbor.open(other)
+        with site.restarting("between"), neighbor.restarting("between"):
+            barrier = commit(cluster, "lock", "point", site.name, "--yes")
+            wait_failed(cluster, barrier, client)
+            cluster.lapse("operator", "unlock", f"point:{site.name}")
+        wait_enforced(cluster, barrier, client)
+        client = site.open(grant)
+        site.install()
+        site.restart("kept_sessions=1 ")
+        assert_supervised(cluster, grant, client)
+        neighbor.open(other)
+        assert_supervised(cluster, other, bystander)
+
+
 def test_G11_many_failed_terminations_fail_no_other_revocation_after_a_restart(cluster):
     with Program(cluster) as site:
         grant, other = site.grant(), site.grant(subject=principal("dev2"))

@@ -7,6 +7,7 @@
 #include "proto/grant/lock.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
+#include "store/point_locks.h"
 #include "store/limits.h"
 #include "store/tasks/limits.h"
 #include "store/tasks/tasks.h"
@@ -1385,6 +1386,27 @@ Test(store_exposures, G5_a_point_lock_succeeds_only_when_the_work_of_the_point_h
     expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
     expect_eq(outcome_of(store, again), OUTCOME_ENFORCED);
     expect(slice_equal(only_exposure(store).point, S("bystander")));
+    points_finish(store);
+}
+
+Test(store_exposures, G5_a_lifted_point_lock_applies_to_successors_for_as_long_as_its_barrier_exists)
+{
+    struct store *store = store_with_two_points();
+    const struct slice locations = register_command("edge-1", 1, TERMINATION_WHILE_RUNNING).register_point.locations;
+    const uint64_t id = must_apply(store, lock_command(LOCK_POINT, "edge-1"));
+    must_apply(store, unlock_command("point:edge-1"));
+    for (int has_ended = 0; has_ended < 2; has_ended++) {
+        if (has_ended)
+            must_apply(store, points_end(1, POINT_END_FENCED));
+        store = tasks_restored(store);
+        expect(store_point_locked_until(store, S("user:ep"), S("edge-1"), S("")) > id);
+        expect(store_point_locked_until(store, S("user:ep"), S("replacement"), locations) > id);
+        expect_eq(store_point_locked_until(store, S("user:ep"), S("bystander"), S("db/* db-2")), 0);
+    }
+    struct barrier barrier;
+    advance_to(store, T0 + 2 * 3600 * 1000);
+    expect_not(store_barrier_get(store, id, &barrier));
+    expect_eq(store_point_locked_until(store, S("user:ep"), S("edge-1"), locations), 0);
     points_finish(store);
 }
 
