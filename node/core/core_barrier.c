@@ -105,6 +105,7 @@ static void stop_waiting(struct core_call *call)
     CHECK(wait->waiters->barrier == wait->barrier && barriers->n_waits > 0);
     wait->waiters->idle_us = clock_boot_us();
     wait->waiters = NULL;
+    turns_cancel(&call->core->turns, &call->turn);
     LIST_REMOVE(call, state.wait.in_waiters);
     barriers->n_waits--;
     metric_add(METRIC_BARRIER_WAITS, -1);
@@ -264,15 +265,30 @@ static void attach_barrier(struct core_call *call, const struct store_outcome *o
     call->state.wait.verb = verb;
 }
 
-static void respond_or_wait(struct core_call *call, core_wait_encoder encode)
+/* Runs the step that follows a successful write. A retry that has not entered the log takes a turn, because no write
+ * rate limits it, and its barrier may already have thousands of receipts. */
+static void continue_after_write(struct core_call *call, core_step *step)
 {
-    struct core_wait *wait = &call->state.wait;
+    if (call->write.proposal.was_applied)
+        step(call);
+    else
+        core_call_take_turn(call, &call->core->turns, step);
+}
+
+static void complete_or_wait(struct core_call *call)
+{
+    const struct core_wait *wait = &call->state.wait;
     struct barrier barrier;
-    wait->encode = encode;
     if (wait->level == lapse_v1_WaitLevel_COMMITTED)
         complete_call(call, store_barrier_get(core_call_store(call), wait->barrier, &barrier) ? &barrier : NULL, NULL);
     else
         core_barrier_wait(call);
+}
+
+static void respond_or_wait(struct core_call *call, core_wait_encoder encode)
+{
+    call->state.wait.encode = encode;
+    continue_after_write(call, complete_or_wait);
 }
 
 static lapse_result encode_mutation(struct core_call *call, const struct barrier *barrier)
@@ -315,12 +331,17 @@ void core_barrier_on_change(struct core_call *call, const struct store_outcome *
     respond_or_wait(call, encode_change);
 }
 
-void core_barrier_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome)
+static void send_first_progress(struct core_call *call)
 {
     struct barrier barrier;
-    const bool found = store_barrier_get(core_call_store(call), outcome->revision, &barrier);
-    attach_barrier(call, outcome, "revoked");
+    const bool found = store_barrier_get(core_call_store(call), call->state.wait.barrier, &barrier);
     core_call_finish(call, barrier_encode_progress(call, found ? &barrier : NULL, NULL, true));
+}
+
+void core_barrier_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome)
+{
+    attach_barrier(call, outcome, "revoked");
+    continue_after_write(call, send_first_progress);
 }
 
 /* --- Inputs that mark a barrier as changed ------------------------------------------------------------------------ */
@@ -387,15 +408,29 @@ static void run_abandoned(struct mail *mail)
 
 /* --- The end of a loop iteration ---------------------------------------------------------------------------------- */
 
-/* Completes a barrier's calls whose response is due, and stops tracking the barrier if no call needs it any longer. */
+/* Completes a waiting call if its response is due. After the barrier's last call, the flush checks it again. */
+static void check_call(struct core_call *call)
+{
+    struct core_barriers *barriers = call->core->barriers;
+    struct barrier_waiters *waiters = call->state.wait.waiters;
+    if (!try_complete(call, waiters, clock_boot_us()))
+        schedule_call(call);
+    else if (LIST_EMPTY(&waiters->calls))
+        mark_changed(barriers, waiters);
+}
+
+/* Checks a barrier's calls, and stops tracking the barrier if no call needs it any longer. Each call takes a turn,
+ * because thousands of one principal's retries can wait for the same barrier. */
 static void check_waiters(struct core *core, struct barrier_waiters *waiters, int64_t now_us)
 {
     struct core_barriers *barriers = core->barriers;
     for (struct core_call *next, *call = LIST_FIRST(&waiters->calls); call != NULL; call = next) {
         next = LIST_NEXT(call, state.wait.in_waiters);
-        if (!try_complete(call, waiters, now_us))
-            schedule_call(call);
+        if (!turn_is_waiting(&call->turn))
+            core_call_take_turn(call, &core->turns, check_call);
     }
+    if (waiters->changed)
+        return;
     if (!LIST_EMPTY(&waiters->calls))
         subscribe_when_due(core, waiters, now_us);
     else if (waiters->streamed && now_us < waiters->idle_us + LINGER_US)
@@ -407,17 +442,15 @@ static void check_waiters(struct core *core, struct barrier_waiters *waiters, in
 void core_barriers_flush(struct core *core)
 {
     struct core_barriers *barriers = core->barriers;
-    struct barrier_waiters *waiters, *next;
-    int64_t now_us = clock_boot_us();
+    struct barrier_waiters *waiters;
+    const int64_t now_us = clock_boot_us();
+    if (now_us >= barriers->due_us) {
+        barriers->due_us = INT64_MAX;
+        LIST_FOREACH (waiters, &barriers->all, in_all)
+            mark_changed(barriers, waiters);
+    }
     while ((waiters = pop_changed(barriers)) != NULL)
         check_waiters(core, waiters, now_us);
-    if (now_us < barriers->due_us)
-        return;
-    barriers->due_us = INT64_MAX;
-    for (waiters = LIST_FIRST(&barriers->all); waiters != NULL; waiters = next) {
-        next = LIST_NEXT(waiters, in_all); /* check_waiters may free `waiters`. */
-        check_waiters(core, waiters, now_us);
-    }
 }
 
 int64_t core_barriers_next_due_us(const struct core *core)

@@ -54,7 +54,7 @@ struct core_call {
     uint32_t turn_owner;
     struct turns *reply_turns; /* The scheduler of the loop of `reply_to`. */
     struct memory_charge memory;
-    struct turn turn; /* Private to core_call_take_turn, like `step`. */
+    struct turn turn; /* Set by core_call_take_turn, like `step`. */
     core_step *step;
 
     /* The request. */

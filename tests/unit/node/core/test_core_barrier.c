@@ -126,6 +126,7 @@ static void setup(void)
     now_us = 1000 * MS;
     CHECK(uv_loop_init(&loop) == 0);
     mailbox_init(&core.mailbox, &loop, 100, METRIC_EDGE_MAIL);
+    turns_init(&core.turns);
     core_barriers_open(&core);
 }
 
@@ -774,6 +775,66 @@ Test(core_barrier, G8_requesters_cannot_use_the_waits_that_are_reserved_for_oper
     expect_eq(calls[LIMIT_BARRIER_WAITS]->error.code, LAPSE_OK);
     for (uint32_t i = 0; i <= LIMIT_BARRIER_WAITS; i++)
         core_call_free(calls[i]);
+}
+
+static void serve_turns(void)
+{
+    while (turns_are_waiting(&core.turns))
+        turns_serve(&core.turns);
+    flush_barriers();
+}
+
+Test(core_barrier, G8_the_response_to_a_retry_is_built_in_a_turn_of_its_caller)
+{
+    static const struct {
+        enum core_op op;
+        uint32_t wait;
+        void (*on_written)(struct core_call *call, const struct store_outcome *outcome);
+        enum lapse_code code;
+    } cases[] = {{CORE_WRITE, lapse_v1_WaitLevel_COMMITTED, core_barrier_on_mutation, LAPSE_OK},
+                 {CORE_WRITE, ENFORCED, core_barrier_on_mutation, LAPSE_ABORTED},
+                 {CORE_CHANGE, ENFORCED, core_barrier_on_change, LAPSE_ABORTED},
+                 {CORE_REVOKE_FOLLOW, ENFORCED, core_barrier_on_followed_revocation, LAPSE_OK}};
+    const struct random_id instance = point_that_ends("edge-1", TERMINATION_NONE);
+    const struct store_outcome outcome = revoke_grant(active_grant());
+    record_receipt(outcome.revision, instance, RECEIPT_ENFORCED);
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        for (int was_applied = 0; was_applied <= 1; was_applied++) {
+            bool answered;
+            struct core_call *call = new_call(cases[i].op, cases[i].wait, 1000, &answered);
+            call->turn_owner = turns_owner(call->principal);
+            call->write.proposal.was_applied = was_applied;
+            turns_exhaust(&core.turns);
+            cases[i].on_written(call, &outcome);
+            expect_eq(answered, was_applied, "case %zu", i);
+            serve_turns();
+            expect(answered);
+            expect_error(call, cases[i].code, "");
+            core_call_free(call);
+        }
+    }
+}
+
+Test(core_barrier, G8_a_waiting_call_completes_in_a_turn_of_its_caller_unless_the_node_stops)
+{
+    const struct random_id instance = point("edge-1");
+    for (int is_stopping = 0; is_stopping <= 1; is_stopping++) {
+        bool answered;
+        struct core_call *call = revoke_and_wait(ENFORCED, 1000, &answered);
+        call->turn_owner = turns_owner(call->principal);
+        turns_exhaust(&core.turns);
+        record_receipt(call->state.wait.barrier, instance, RECEIPT_ENFORCED);
+        flush_barriers();
+        advance_time(1000);
+        expect_not(answered);
+        if (is_stopping)
+            core_barriers_end(&core);
+        serve_turns();
+        expect(answered);
+        expect_error(call, is_stopping ? LAPSE_UNAVAILABLE : LAPSE_OK, "");
+        expect_eq(follows, 0);
+        core_call_free(call);
+    }
 }
 
 Test(core_barrier, past_the_stores_limit_a_barrier_is_pending_immediately)
