@@ -122,18 +122,21 @@ void core_call_finish(struct core_call *call, lapse_result encoded)
 
 /* --- Writes ------------------------------------------------------------------------------------------------------- */
 
+/* Returns `command`, or NULL if the call has no well-formed command. */
+static const struct command *decode_command(const struct core_call *call, struct command *command)
+{
+    const struct slice bytes = buf_slice(&call->write.command);
+    return bytes.len > 0 && lapse_is_ok(command_decode(bytes, command)) ? command : NULL;
+}
+
 /* Returns whether the call may append to the log. A locked caller may still cancel, complete and revoke its own grants,
  * but nothing else. A caller without a role may write nothing. */
-static bool may_write(const struct core_call *call)
+static bool may_write(const struct core_call *call, const struct command *command)
 {
-    const struct store *store = core_call_store(call);
-    struct command command;
     if (core_ops[call->op].is_internal || core_call_roles(call) != 0)
         return true;
-    if (store_roles_bound(store, slice_str(call->principal)) == 0)
-        return false;
-    CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
-    return (command_spec_of(command.type)->flags & CMD_WHILE_LOCKED) != 0;
+    return store_roles_bound(core_call_store(call), slice_str(call->principal)) != 0 && command != NULL &&
+           (command_spec_of(command->type)->flags & CMD_WHILE_LOCKED) != 0;
 }
 
 void core_call_set_outcome(struct core_call *call, const struct store_outcome *outcome)
@@ -299,6 +302,8 @@ static void refuse_without_quorum(struct core_call *call)
 
 static void continue_after_read(struct core_call *call)
 {
+    struct command decoded;
+    const struct command *command = decode_command(call, &decoded);
     if (discard_if_not_awaited(call))
         return;
     if (call->core->closing)
@@ -307,8 +312,8 @@ static void continue_after_read(struct core_call *call)
         run_op(call, core_call_current_time(call));
     else if (has_old_names(call))
         core_call_refuse(call, LAPSE_UNAVAILABLE, LOCAL_DOMAINS_CHANGED);
-    else if (may_write(call))
-        core_writes_submit(call);
+    else if (may_write(call, command))
+        core_writes_submit(call, command);
     else
         refuse_caller(call);
 }
@@ -345,10 +350,9 @@ static void begin_read(struct core_call *call)
 static void dispatch_call(struct core_call *call)
 {
     const struct core_op_spec *op = &core_ops[call->op];
-    struct command command;
-    call->write.only_ends_access = call->write.command.len > 0 &&
-                                   lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)) &&
-                                   command_only_ends_access(core_call_store(call), &command);
+    struct command decoded;
+    const struct command *command = decode_command(call, &decoded);
+    call->write.only_ends_access = command != NULL && command_only_ends_access(core_call_store(call), command);
     if (discard_if_not_awaited(call))
         return;
     if (call->core->closing) {
@@ -370,8 +374,8 @@ static void dispatch_call(struct core_call *call)
     const bool needs_quorum = writes || op->quorum;
     if ((needs_quorum || has_no_role) && !core_has_quorum(call->core))
         refuse_without_quorum(call);
-    else if (writes && may_write(call))
-        core_writes_submit(call);
+    else if (writes && may_write(call, command))
+        core_writes_submit(call, command);
     else if (needs_quorum || (has_no_role && has_leader(call)))
         begin_read(call);
     else if (has_no_role)

@@ -108,16 +108,14 @@ static void enqueue_call(struct core_call *call)
     TAILQ_INSERT_TAIL(&queue->calls, call, write.ticket.in_queue);
 }
 
-void core_writes_submit(struct core_call *call)
+void core_writes_submit(struct core_call *call, const struct command *command)
 {
     struct core_writes *writes = &call->core->writes;
     struct write_ticket *ticket = &call->write.ticket;
     struct write_payer payer = {WRITE_EXEMPT};
-    struct command command;
     /* The replica rejects a malformed command, and all commands once it has stopped. */
-    if (!core_ops[call->op].is_internal && !call->core->closing &&
-        lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)))
-        payer = write_find_payer(core_call_store(call), &command, core_call_roles(call));
+    if (!core_ops[call->op].is_internal && !call->core->closing && command != NULL)
+        payer = write_find_payer(core_call_store(call), command, core_call_roles(call));
     if (payer.kind == WRITE_EXEMPT) {
         core_call_propose(call);
         return;
@@ -133,7 +131,7 @@ void core_writes_submit(struct core_call *call)
     if (!check_disk_share(call)) {
         fail_call(call);
     } else if (queue == NULL && ready_us(call) <= ticket->queued_us) {
-        reserve_estimate(call, &command);
+        reserve_estimate(call, command);
         propose_write(call);
     } else if (ticket->kind == WRITE_DELEGATED) {
         set_rate_error(call);

@@ -33,8 +33,9 @@ struct core_writes {
     struct write_size applied;  /* The events of the command that is being applied. */
 };
 
-/* Calls core_call_propose or fails the call, now or later. The caller must be permitted to append to the log. */
-void core_writes_submit(struct core_call *call);
+/* Calls core_call_propose or fails the call, now or later. The caller must be permitted to append to the log.
+ * `command` is the call's decoded command, or NULL if it is malformed. It is not kept. */
+void core_writes_submit(struct core_call *call, const struct command *command);
 /* Settles a proposed write. Does nothing for a call that core_writes_submit has not charged. */
 void core_writes_finish(struct core_call *call, const struct store_outcome *outcome);
 /* Charges an applied command for the events in `applied`, whichever node has proposed it. */
