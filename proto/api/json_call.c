@@ -126,14 +126,29 @@ static lapse_result write_detail(const struct grpc_detail *detail, struct buf *o
     return lapse_is_ok(result) ? buf_append(out, "}]", 2) : result;
 }
 
+static lapse_result begin_status(enum lapse_code code, const char *message, struct buf *out)
+{
+    const lapse_result result = buf_printf(out, "{\"code\":\"%s\",\"message\":", find_code(code)->name);
+    return lapse_is_ok(result) ? json_of_text(slice_str(message), out) : result;
+}
+
 lapse_result json_call_status(enum lapse_code code, const char *message, const struct grpc_detail *detail,
                               struct buf *out)
 {
-    lapse_result result = buf_printf(out, "{\"code\":\"%s\",\"message\":", find_code(code)->name);
-    if (lapse_is_ok(result))
-        result = json_of_text(slice_str(message), out);
+    lapse_result result = begin_status(code, message, out);
     if (lapse_is_ok(result) && detail != NULL)
         result = write_detail(detail, out);
+    return lapse_is_ok(result) ? buf_append(out, "}", 1) : result;
+}
+
+lapse_result json_call_status_with_member(enum lapse_code code, const char *message, const char *name,
+                                          struct slice value, struct buf *out)
+{
+    lapse_result result = begin_status(code, message, out);
+    if (lapse_is_ok(result) && value.len > 0)
+        result = buf_printf(out, ",\"%s\":", name);
+    if (lapse_is_ok(result) && value.len > 0)
+        result = json_of_text(value, out);
     return lapse_is_ok(result) ? buf_append(out, "}", 1) : result;
 }
 

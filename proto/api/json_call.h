@@ -40,6 +40,10 @@ lapse_result json_call_write(const struct schema_method *method, struct slice me
  * Unless `detail` is NULL, the object also has the member "details" of the Connect protocol. */
 lapse_result json_call_status(enum lapse_code code, const char *message, const struct grpc_detail *detail,
                               struct buf *out) LAPSE_MUST_USE;
+/* Like json_call_status without details. Unless `value` is empty, the object also has the string member `name`, which
+ * must need no escaping. */
+lapse_result json_call_status_with_member(enum lapse_code code, const char *message, const char *name,
+                                          struct slice value, struct buf *out) LAPSE_MUST_USE;
 /* Returns the HTTP status for a code, such as 404 for NOT_FOUND. It applies to unary calls, and to streams that fail
  * before their first event. */
 unsigned json_call_http_status(enum lapse_code code);

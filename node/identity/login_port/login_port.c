@@ -11,7 +11,6 @@
 #include "net/listen.h"
 #include "proto/api/authzen.h"
 #include "proto/api/codec.h"
-#include "proto/api/json.h"
 #include "proto/api/json_call.h"
 
 #define SUSPECT_MS (3600LL * 1000)
@@ -176,12 +175,8 @@ static enum MHD_Result refuse_exchange(struct login_exchange *exchange)
 {
     struct buf body;
     buf_init(&body, SIZE_MAX);
-    CHECK(lapse_is_ok(json_call_status(exchange->error.code, exchange->error.message, NULL, &body)));
-    if (exchange->rotated_token.len > 0) {
-        body.len--; /* Reopen the JSON object. */
-        CHECK(lapse_is_ok(buf_printf(&body, ",\"refresh_token\":")) &&
-              lapse_is_ok(json_of_text(exchange->rotated_token, &body)) && lapse_is_ok(buf_printf(&body, "}")));
-    }
+    CHECK(lapse_is_ok(json_call_status_with_member(exchange->error.code, exchange->error.message, "refresh_token",
+                                                   exchange->rotated_token, &body)));
     enum MHD_Result done = send_json(exchange->connection, json_call_http_status(exchange->error.code), &body);
     buf_wipe(&body);
     return done;
