@@ -5,20 +5,23 @@ Run `/usr/bin/python3 -m tests.releases.record` once for each release, on Debian
 README.md in this directory describes the files."""
 
 import argparse
+import importlib
 import json
 import pathlib
 import shutil
 import signal
+import struct
 import tarfile
 import tempfile
 
 from tests.releases import interfaces, wire
 from tests.releases.recording import HERE, PEER_ADDRESSES, RecordedCluster, is_allowed
-from tests.support.harness import BUILD, LAPSED, eventually, free_ports, prepare_process, run
+from tests.support.harness import BUILD, LAPSED, eventually, free_ports, generated, prepare_process, run
 
 # Twenty minutes after the generated commands (T0 in tests/unit/store/store_fixture.h). Their short deadlines have
 # passed, so the state is stable.
 START_S = 1767225600 + 20 * 60
+FRAME_HEADER = struct.Struct("<4xI8x")  # Extracts the length of the body (raft/log/log_frame.h).
 SUBJECT = "user:requester1"
 POLICY = """
 policy: recorded
@@ -95,6 +98,16 @@ def write_archive(path, directory, names):
             archive.add(directory / name, name, filter=anonymize)
 
 
+def name_snapshot(backup):
+    """Returns the backup's file name as a snapshot. The node's status may have a later index, because even an idle
+    leader appends entries."""
+    generated()
+    with open(backup, "rb") as file:
+        (length,) = FRAME_HEADER.unpack(file.read(FRAME_HEADER.size))
+        meta = importlib.import_module("lapse.disk.v1.log_pb2").SnapshotMeta.FromString(file.read(length))
+    return f"{meta.index:020}-{meta.term:020}.snapshot"
+
+
 def record_files(release):
     """Writes files.tar.xz, the audit export with its keys, and expected.json, whose content it returns."""
     with RecordedCluster(START_S) as cluster:
@@ -102,7 +115,6 @@ def record_files(release):
         cluster.start_node()
         add_live_state(cluster)
         cluster.lapse("ops", "cluster", "backup", cluster.dir / "lapse.backup")
-        (at_backup,) = cluster.query("cluster", "status")
         request_access(cluster, "recorded/in-log")
         request_access(cluster, "recorded/pending", approve=False)
         cluster.lapse("ops", "lock", "subject", "user:locked", "--reason", "recording", "--yes", code=None)
@@ -123,10 +135,7 @@ def record_files(release):
         }
         assert cluster.node.kill(signal.SIGTERM) == 0
         # A node writes a snapshot only after 1 MiB of log. A backup is a snapshot file, so the backup takes its place.
-        shutil.copy(
-            cluster.dir / "lapse.backup",
-            cluster.node.dir / f"{int(at_backup['applied_index']):020}-{int(at_backup['term']):020}.snapshot",
-        )
+        shutil.copy(cluster.dir / "lapse.backup", cluster.node.dir / name_snapshot(cluster.dir / "lapse.backup"))
         write_archive(release / "files.tar.xz", cluster.dir, ["node1", "agent", "lapse.backup"])
     write_json(release / "expected.json", expected)
     return expected
