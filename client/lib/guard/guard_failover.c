@@ -15,6 +15,10 @@
 #define SLOW_START_DOUBLINGS_MAX 3
 /* If an iteration of the guard's loop starts more than this late, the thread is assumed to have been starved of CPU. */
 #define LATE_US 100000
+/* A restarted agent pauses its checks for TAKEOVER_US. Within that time, it tries other nodes after a silence that is
+ * slightly longer than a handshake over the slowest link of the operating envelope. */
+#define TAKEOVER_US 3000000
+#define TAKEOVER_SILENCE_US 750000
 
 /* --- The stream's progress ---------------------------------------------------------------------------------------- */
 
@@ -150,6 +154,7 @@ void guard_failover_start(struct lapse_guard *guard)
 {
     static const struct pending_ops ops = {open_stream, give_up, on_failure};
     guard->failover.pending.ops = &ops;
+    guard->failover.started_us = guard_now_us(guard);
     restart_wait(guard);
     /* Large deployments use long leases, and a restarted node there needs longer to readmit its points. */
     link_set_search_interval(guard->client->link, 3 * guard->settings.lease_ms);
@@ -207,6 +212,16 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **rea
     return at_us + min_i64(wait->late_us, lease_us);
 }
 
+/* Returns the timeout `at_us`, or an earlier one if checks and sessions of a predecessor await the first lease. */
+static int64_t shorten_for_takeover(const struct lapse_guard *guard, int64_t at_us)
+{
+    const int64_t silent_us =
+        max_i64(guard->failover.wait.step_us, guard->stream.last_contact_us) + TAKEOVER_SILENCE_US;
+    const bool is_urgent =
+        guard->handover.sessions_until_us != 0 && silent_us < guard->failover.started_us + TAKEOVER_US;
+    return is_urgent && at_us != INT64_MAX ? min_i64(at_us, silent_us) : at_us;
+}
+
 /* Sets the guard's status message while its stream is overdue. */
 static void report_overdue(struct lapse_guard *guard, bool is_overdue, const char *reason)
 {
@@ -227,7 +242,7 @@ int64_t guard_failover_check(struct lapse_guard *guard, int64_t now_us)
     /* Extend the wait by this thread's delay, plus some time to read the messages that have arrived meanwhile. */
     if (now_us - LATE_US > guard->due_us)
         guard->failover.wait.late_us += now_us - guard->due_us + LATE_US;
-    const int64_t at_us = compute_timeout(guard, &reason);
+    const int64_t at_us = shorten_for_takeover(guard, compute_timeout(guard, &reason));
     const int64_t interval_us = now_us < at_us ? 0 : guard_hedge_interval_us(guard->state.valid_until_us - now_us);
     report_overdue(guard, now_us >= at_us, reason);
     link_hedge(guard->client->link, (uint32_t)(interval_us / 1000));

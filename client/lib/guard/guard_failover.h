@@ -38,6 +38,7 @@ struct guard_hedge {
 };
 
 struct guard_failover {
+    int64_t started_us;               /* When the guard started its first registration. */
     struct pending_operation pending; /* Waits for the link while there is no stream. */
     struct guard_timeouts timeouts;
     struct guard_wait wait;

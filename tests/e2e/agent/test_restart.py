@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import json
 import signal
+import socket
 import threading
 import time
 
@@ -14,8 +15,10 @@ import pytest
 from tests.e2e.agent import envoy
 from tests.e2e.agent.restarts import JSON, STEPS, Program, WebProxy, is_closed
 from tests.support import harness
+from tests.support.agent import Agent
 from tests.support.harness import Cluster, eventually, free_ports, principal, spiffe_id
 from tests.support.proxies import fetch
+from tests.support.subscriber import Link
 
 KINDS = WebProxy, Program
 each_kind = pytest.mark.parametrize("kind", KINDS)
@@ -93,6 +96,30 @@ def test_G11_restarts_fail_no_check_and_close_no_session(cluster, kind):
                 site.restart()
         assert fetch(metrics, "/readyz")[0] == 200
         assert_supervised(cluster, grant, client)
+
+
+def test_G11_a_restart_fails_no_check_if_the_successor_connects_to_a_frozen_node():
+    frozen = threading.Lock()
+
+    class FreezingLink(Link):
+        """Discards the successor's first TLS handshake, whichever node it has chosen."""
+
+        def send(self, chunks, target, is_limited):
+            for number, (_, data) in enumerate(iter(chunks.get, None)):
+                if number == 0 and agent.log().count("listening for checks") == 2 and frozen.acquire(blocking=False):
+                    return
+                target.sendall(data)
+            target.shutdown(socket.SHUT_RDWR)
+
+    with Cluster(settings=harness.LONG_LEASES) as cluster, contextlib.ExitStack() as stack:
+        links = [stack.enter_context(contextlib.closing(FreezingLink(node))) for node in cluster.nodes]
+        agent = Agent(cluster, "web1", links, True, "discover-endpoints = no", "lease-ms = 15000")
+        stack.callback(agent.start().stop)
+        cluster.request_active()
+        agent.wait_for("ALLOWS")
+        agent.send(signal.SIGUSR2)
+        eventually("the successor's handshake is discarded", frozen.locked)
+        assert agent.verdict() == "ALLOWS" and agent.verdict("db/other") != "ALLOWS"
 
 
 def test_G11_restarts_fail_no_check_of_ext_authz(cluster):
