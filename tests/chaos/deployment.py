@@ -239,6 +239,19 @@ action = read
         member.resource, member.listener = f"mcp/{server_name}/*", gateway
         return member
 
+    def add_idle_grants(self, count, roles):
+        """Creates grants that are in the scope of every enforcement point. Their users have database accounts, and
+        never connect. The provisioner assigns a database role for the first `roles` grants, because the others have an
+        action that it does not map."""
+
+        def grant(number):
+            action = "read" if number < roles else "inspect"
+            self.cluster.request_active(None, IDLE_GRANT_MS, "*", f"user:staff{number}", [action])
+
+        self.sql("".join(f"CREATE ROLE staff{number} LOGIN;" for number in range(count)))
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            list(pool.map(grant, range(count)))
+
 
 class FullDeployment(Deployment):
     """Adds what the routine operations (operations.py) require: two standbys, three containers and two pods."""
@@ -280,16 +293,3 @@ class FullDeployment(Deployment):
     def create_sidecar(self, name, kind, scope, settings):
         write_config = functools.partial(self.write_agent_config, scope=scope, settings=settings)
         return Member(name, kind, self.network.add_host(), Sidecar(name, self.dir, write_config))
-
-    def add_idle_grants(self, count, roles):
-        """Creates grants that are in the scope of every enforcement point. Their users have database accounts, and
-        never connect. The provisioner assigns a database role for the first `roles` grants, because the others have an
-        action that it does not map."""
-
-        def grant(number):
-            action = "read" if number < roles else "inspect"
-            self.cluster.request_active(None, IDLE_GRANT_MS, "*", f"user:staff{number}", [action])
-
-        self.sql("".join(f"CREATE ROLE staff{number} LOGIN;" for number in range(count)))
-        with concurrent.futures.ThreadPoolExecutor(16) as pool:
-            list(pool.map(grant, range(count)))

@@ -6,6 +6,7 @@ import os
 import random
 import time
 
+from tests.chaos import combined
 from tests.chaos.run import Aborted, Run
 from tests.chaos.workload import Visit, visit_during_operation, visit_randomly
 from tests.support import sandbox
@@ -37,7 +38,14 @@ def parse_options():
         type=int,
         help=f"default: {DEFAULT_SEED}, or a new seed if the run is longer than {DEFAULT_SECONDS} seconds",
     )
-    parser.add_argument(
+    modes = parser.add_mutually_exclusive_group()
+    modes.add_argument(
+        "--combined",
+        action="store_true",
+        help="check G11 at every enforcement point while a requester floods, agents restart, and nodes are frozen and "
+        "replaced; this requires spare CPU",
+    )
+    modes.add_argument(
         "--bystanders",
         action="store_true",
         help="check G11: in each round only one node and one enforcement point fail, and the other points must keep "
@@ -110,14 +118,21 @@ def play_campaign(run, options):
 
     The first round has few grants, so its exposures list them. All later rounds have IDLE_GRANTS more, and every second
     round performs the routine operations."""
-    points, operations = run.deployment.points, [] if options.bystanders else list(run.operations.list_all())
+    points = run.deployment.points
+    operations = [] if options.bystanders or options.combined else list(run.operations.list_all())
+    if options.combined:
+        run.oracles.required += combined.COVERAGE.values()
     end, number, extra_rounds = run.timeline.now() + options.seconds, 0, 0
     while True:
         number += 1
         seed = f"{options.seed}/{number}"
         if number == 2:
             run.deployment.add_idle_grants(IDLE_GRANTS, options.idle_roles)
-        if options.bystanders:
+        if options.combined:
+            play_round(
+                run, seed, [], points, procedure=combined.CombinedFaults(run, random.Random(seed), number).inject
+            )
+        elif options.bystanders:
             generator = random.Random(seed)
             failing_point, *healthy_points = generator.sample(points, len(points))
             play_round(run, seed, [generator.choice(run.deployment.nodes), failing_point], healthy_points)
@@ -142,7 +157,7 @@ def play_campaign(run, options):
 
 def main(options):
     print(f"seed {options.seed}, {options.seconds} seconds")
-    run = Run()
+    run = Run(combined.DefaultTimingDeployment() if options.combined else None)
     try:
         play_campaign(run, options)
     except Aborted:
@@ -160,7 +175,7 @@ def main(options):
         repeat = "--seed", options.seed, "--seconds", options.seconds, "--idle-roles", options.idle_roles
         print(
             f"The seed was {options.seed}. To repeat the run: {sandbox.command('tests.chaos.main', *repeat)}"
-            f"{' --bystanders' if options.bystanders else ''}"
+            f"{' --bystanders' if options.bystanders else ''}{' --combined' if options.combined else ''}"
         )
     return 1 if violations else 0
 

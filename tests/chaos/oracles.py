@@ -30,6 +30,7 @@ class Oracles:
         # Counts each kind of situation that the run has exercised, for the coverage check.
         self.counts = collections.Counter()
         self.counts_lock = threading.Lock()
+        self.required = ["faults", "expiries of a used grant", "sessions of surviving points", "watched events"]
         self.exposures = {}  # Maps the ID of each exposure to its record in the EXPOSURE_OPENED event.
         self.approvals = {}  # Maps the ID of each grant to the revision of its approval.
 
@@ -211,9 +212,8 @@ class Oracles:
     # --- The check of the run itself ----------------------------------------------------------------------------------
 
     def find_missing_coverage(self, points, operations):
-        required = ["faults", "expiries of a used grant", "sessions of surviving points", "watched events"]
         kinds = sorted({point.kind for point in points} - {"check-only"})
-        required += [f"revocations with an open session: {kind}" for kind in kinds]
+        required = self.required + [f"revocations with an open session: {kind}" for kind in kinds]
         required += [f"operations with an open session: {name}" for name in operations]
         return [what for what in required if not self.counts[what]]
 

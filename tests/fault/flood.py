@@ -36,6 +36,7 @@ class Plan(typing.NamedTuple):
     behaviour: str
     is_http2: bool
     is_client_stream: bool
+    host: str = "127.0.0.1"
 
 
 @contextlib.contextmanager
@@ -163,7 +164,7 @@ class Flood:
     def keep_connected(self, number, has_started):
         while True:
             try:
-                tcp = socket.create_connection(("127.0.0.1", self.plan.port), 10)
+                tcp = socket.create_connection((self.plan.host, self.plan.port), 10)
                 tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 with self.context.wrap_socket(tcp, server_hostname="localhost") as tls:
                     self.use_connection(tls, number, has_started)
