@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Checks that each link in the Markdown files points to an existing file and heading, using GitHub's rules for anchors.
-Also checks the references to documents in source files, and the files and functions in docs/ARCHITECTURE.md."""
+Also checks the references to documents in source files, the files and functions in docs/ARCHITECTURE.md, and that an
+index lists every page."""
 
 import pathlib
 import re
@@ -10,6 +11,7 @@ ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
 ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
 README_DIRECTORIES = ("base", "bench", "dist", "net", "node", "proto", "raft", "scripts", "store")
 PAGES = ("*.md", "docs/**/*.md", "client/**/README.md", "tests/*.md", *(f"{d}/README.md" for d in README_DIRECTORIES))
+INDEXED_PAGES = ("docs/**/*.md", "client/*/README.md", "client/*/*/README.md")
 SOURCE_DIRECTORIES = ("base", "bench", "client", "docs", "net", "node", "proto", "raft", "store", "tests")
 SOURCE_SUFFIXES = (".c", ".h", ".proto", ".py", ".pml", ".build")
 
@@ -67,11 +69,25 @@ def architecture_faults():
                 yield f"{page}: {name}: file not found"
 
 
+def index_faults():
+    """Yields an error for each page that the site's menu would lack, because the packages then fail to build."""
+    indexes = {ROOT / "docs/README.md", ROOT / "docs/design/README.md"}
+    listed = {
+        (index.parent / name).resolve()
+        for index in indexes
+        for name in re.findall(r"^- \[.*?\]\(([^)#]+)\)", without_code_blocks(index), flags=re.M)
+    }
+    pages = {page for pattern in INDEXED_PAGES for page in ROOT.glob(pattern)}
+    for page in sorted(pages - listed - indexes):
+        yield f"{page.relative_to(ROOT)}: the page is not listed in docs/README.md or docs/design/README.md"
+
+
 sources = sorted(
     path for directory in SOURCE_DIRECTORIES for path in (ROOT / directory).rglob("*") if path.suffix in SOURCE_SUFFIXES
 )
 wrong = [fault for pattern in PAGES for page in sorted(ROOT.glob(pattern)) for fault in faults(page)]
 wrong += [fault for source in sources for fault in source_faults(source)]
 wrong += architecture_faults()
+wrong += index_faults()
 print("\n".join(wrong) or "all links are valid")
 sys.exit(1 if wrong else 0)
