@@ -157,7 +157,7 @@ static void finish_late(struct lapse_call *call)
     struct lapse_error error;
     const char *advice = "";
     if (call->perhaps_sent && call->method->request_id_offset != CALL_NO_REQUEST_ID)
-        advice = "; the outcome is unknown: retry with the same request_id, or check the grant";
+        advice = "; the outcome is unknown: retry with the same request_id";
     (void)lapse_fail(&error, LAPSE_DEADLINE_EXCEEDED, "timeout: no response within %" PRIu32 " ms%s%s%s",
                      call->timeout_ms, call->last_error.message[0] != '\0' ? " (last: " : "", call->last_error.message,
                      call->last_error.message[0] != '\0' ? ")" : "");

@@ -212,7 +212,7 @@ static void refuse_caller(struct core_call *call)
     }
     bool locked = store_roles_bound(core_call_store(call), slice_str(call->principal)) != 0;
     (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,
-                     locked ? "%s is locked: see `lapse locks` for the reason, and ask an operator to remove the lock"
+                     locked ? "%s is locked: an operator can see the reason with `lapse locks`, and lift the lock"
                             : "%s has no role: an operator can assign one with `lapse cluster roles set`",
                      call->principal);
     core_call_respond(call);

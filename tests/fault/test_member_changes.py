@@ -126,6 +126,7 @@ class MemberChanges(unittest.TestCase):
         self.assertEqual(self.roles(self.leader)[4], "voter")
         for repeated in add, ["set-address", *add[1:]]:
             self.assertIn("Node 4 is already a member at this address, so nothing changed", self.command(*repeated))
+        self.assertIn("lapse cluster set-address", self.command("add-node", 4, "127.0.0.1:1", code=10))
 
         self.command("remove-node", 4)
         self.leader.kill()

@@ -29,8 +29,8 @@ const struct cli_command command_agent = {
     .operands = "",
     .summary = "run a sidecar that checks access for proxies and programs on this machine",
     .details = "The agent is an enforcement point for nginx (auth_request), HAProxy, Envoy (ext_authz) "
-               "and other programs. It runs until SIGTERM, and SIGHUP reloads the configuration. It logs to standard "
-               "error.\n\n"
+               "and other programs. It runs until SIGTERM. SIGHUP reloads the configuration, and SIGUSR2 restarts the "
+               "agent without closing its sessions. It logs to standard error.\n\n"
                "With --check, the exit code is 1 if a check fails.",
     .flags = agent_flags,
     .examples = agent_examples,
