@@ -44,6 +44,13 @@ open_connection() {
   head -n 1 <&9 | grep ' 200 '
 }
 has_connection() { local code=0; timeout 1 cat <&9 >/dev/null || code=$?; [ $code = 124 ]; }
+# closes_connection COMMAND...: asserts that the command closes a valid connection, and leaves no exposure of its grant.
+closes_connection() {
+  open_connection
+  "$@" 9>&-
+  ! has_connection || return 1
+  lapse revoke "$grant" --reason test
+}
 
 # has_release VERSION: asserts that all programs are of this release, and that the enabled services run these programs.
 has_release() {
@@ -198,15 +205,22 @@ eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
 has_connection
 lapse revoke "\$grant" --reason test --wait
 ! has_connection || exit 1
-open_connection
-$roll_back 9>&-
-! has_connection || exit 1
-lapse revoke "\$grant" --reason test
+closes_connection $roll_back
 END
 
-  say "all services run after another upgrade, and at the new feature level"
+  say "a rollback to $candidate_version and an upgrade from it close a connection, and all services run afterwards"
+  rm "$work"/old1/disk/root/old/*.deb
+  cp "$candidate-packages"/*.deb "$work/old1/disk/root/old"
   on_old <<END
 $documented -o Dir::Etc::SourceParts=/nonexistent
+closes_connection $roll_back
+has_release $candidate_version
+enforces
+closes_connection $documented -o Dir::Etc::SourceParts=/nonexistent
+END
+
+  say "all services run at the new feature level"
+  on_old <<END
 has_release $version
 ! lapse cluster upgrade >refused 2>&1 || exit 1
 grep 'point mcp-tickets' refused

@@ -7,7 +7,8 @@ previous_version=0.7.0
 previous=$root/build-previous/$previous_commit
 # Release 1.0.0-rc.1, which has the current feature level.
 # shellcheck disable=SC2034
-candidate_commit=f4c251d2dd2a7089e647a2b9ec6a6d4ed9b40b65
+candidate_commit=f4c251d2dd2a7089e647a2b9ec6a6d4ed9b40b65 candidate_version=1.0.0~rc.1
+candidate=$root/build-previous/$candidate_commit
 # Release 0.6.0, which creates clusters at a feature level that is no longer supported.
 # shellcheck disable=SC2034
 older_commit=534515aa0f1d07cc749b32610b3e93a923912081
@@ -36,4 +37,9 @@ package_previous_release() {
     DEB_BUILD_OPTIONS='noopt noautodbgsym' DEB_CFLAGS_APPEND=-g0 dpkg-buildpackage -B -us -uc
   rm -rf "$new/source"
   mv "$new" "$previous-packages"
+}
+
+# Builds the Debian packages of the candidate in $candidate-packages.
+package_candidate() {
+  previous_commit=$candidate_commit previous=$candidate package_previous_release
 }

@@ -16,7 +16,6 @@ case ${1:-} in
 *) die "unknown argument \"$1\"; see tests/releases/upgrade.sh --help" ;;
 esac
 
-candidate=$root/build-previous/$candidate_commit
 for release in "$previous" "$candidate"; do
   previous_commit=${release##*/} previous=$release unpack_previous_release
   root=$release configure "$release/build" gcc -Dtests=disabled -Dauto_features=enabled
