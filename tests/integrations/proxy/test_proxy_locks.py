@@ -43,8 +43,10 @@ class Locks(ProxyCase):
 
     def lock_as_reader(self, relations):
         """CREATE RULE locks its relation, and then waits for the table `gate` before it checks privileges."""
-        self.admin.ask("begin; lock gate")
+        self.admin.ask("begin")
         for relation in relations:
+            # One long transaction would keep the dead catalog rows of DISCARD_CACHES, and slow down each round further.
+            self.assertEqual(self.admin.ask("commit and chain; lock gate"), "")
             reader = self.client()
             reader.ask(query("set client_connection_check_interval = 0"))
             lock = query(f"create rule r as on insert to {relation} do select from gate")
