@@ -24,7 +24,7 @@ from tests.fault.request_sweep import BYSTANDER, CLIENT_STREAMS, LOCKED, NO_ROLE
 from tests.support.harness import LONG_LEASES, ROOT, eventually, run
 from tests.support.login_cluster import Issuer, LoginCluster
 from tests.support.probe import Probe
-from tests.support.request_examples import ACCESS, EXAMPLES, HOUR_MS, RULE
+from tests.support.request_examples import ACCESS, DOMAIN_CHANGES, EXAMPLES, HOUR_MS, RULE
 
 MIB = 1 << 20
 MEMORY_BYTES, DISK_BYTES = 512 * MIB, 600 * MIB
@@ -136,6 +136,8 @@ class ShareSweep:
             self.requester_methods.add(method)
             return
         example = next(example for example in EXAMPLES if example.method == method)
+        if example in DOMAIN_CHANGES:  # Revocations would otherwise wait for the lease of the disconnected point.
+            sweep.point.deregister()
         largest = sweep.send_largest(example, sweep.begin_example(example))
         fields = list_methods()[method].input_type.fields_by_name
         amplifiers = {name: value for name, value in AMPLIFIERS.items() if name in fields}
