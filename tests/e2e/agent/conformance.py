@@ -14,6 +14,7 @@ import contextlib
 import hashlib
 import itertools
 import queue
+import signal
 import socket
 import ssl
 import struct
@@ -21,6 +22,9 @@ import threading
 import unittest
 import urllib.parse
 
+import pytest
+
+from tests.e2e.agent.restarts import repeating
 from tests.support import harness, reverse_proxies
 from tests.support.harness import Cluster, eventually, principal
 from tests.support.proxies import fetch, user
@@ -500,6 +504,18 @@ class Conformance:
             self.proxy.wait_ready()
         self.admit_second_user()
         self.send_http1(forwarded=True)
+
+    @pytest.mark.long
+    def test_G11_restarts_of_the_agent_fail_no_request_and_close_no_stream(self):
+        """tearDown checks the second user's stream, and then that a revocation closes it."""
+        agent = self.proxy.agent
+        before = agent.log().count("kept_sessions=")
+        with contextlib.ExitStack() as clients:
+            for _ in range(4):
+                clients.enter_context(repeating(lambda: self.assertEqual(self.second_user.fetch_status(), 200)))
+            for number in range(10):
+                agent.send(signal.SIGUSR2)
+                eventually("the agent restarts", lambda: agent.log().count("kept_sessions=") > before + number)
 
     def test_the_sites_security_headers_are_kept(self):
         for path, accept, status in ("/start", "*/*", 200), ("/salaries", "*/*", 403), ("/salaries", "text/html", 403):

@@ -1,5 +1,6 @@
 """An agent whose restart a test can hold at each step, and two kinds of proxy that own real connections."""
 
+import concurrent.futures
 import contextlib
 import http.client
 import itertools
@@ -36,6 +37,25 @@ else:
     {start}
 os.execv({agent!r}, sys.argv)
 """
+
+
+@contextlib.contextmanager
+def repeating(request):
+    """Repeats `request` in a thread, at least once after the block, and raises its first exception."""
+    is_done = threading.Event()
+
+    def run():
+        while not is_done.wait(0.002):
+            request()
+        request()
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        load = pool.submit(run)
+        try:
+            yield
+        finally:
+            is_done.set()
+        load.result()
 
 
 def is_closed(client):

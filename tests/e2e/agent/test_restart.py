@@ -13,7 +13,7 @@ import grpc
 import pytest
 
 from tests.e2e.agent import envoy
-from tests.e2e.agent.restarts import JSON, STEPS, Program, WebProxy, is_closed
+from tests.e2e.agent.restarts import JSON, STEPS, Program, WebProxy, is_closed, repeating
 from tests.support import harness
 from tests.support.agent import Agent
 from tests.support.harness import Cluster, eventually, free_ports, principal, spiffe_id
@@ -56,25 +56,6 @@ def wait_failed(cluster, barrier, client):
 def assert_supervised(cluster, grant, client):
     assert not is_closed(client)
     wait_enforced(cluster, commit(cluster, "revoke", grant.id), client)
-
-
-@contextlib.contextmanager
-def repeating(request):
-    """Repeats `request` in a thread, at least once after the block, and raises its first exception."""
-    is_done = threading.Event()
-
-    def run():
-        while not is_done.wait(0.002):
-            request()
-        request()
-
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        load = pool.submit(run)
-        try:
-            yield
-        finally:
-            is_done.set()
-        load.result()
 
 
 @each_kind
