@@ -32,6 +32,8 @@ LINK_BYTES_PER_S = 2_000_000
 FLOOD_S = 0.6  # The minimum duration of a flood after all its connections have started.
 # The default share of a principal: limits.writes-per-second times 512 bytes, and a burst of this many seconds.
 EVENT_BYTES_PER_S, BURST_S = 512_000, 2
+# Ending access has a separate share (LIMIT_ENDING_WRITE_BYTES). These methods can end the callers' prepared grants.
+ENDING_BYTES_PER_S, ENDING_METHODS = 768_000, ("Grants/Complete", "Grants/Revoke", "Grants/RevokeAndFollow")
 # An event also takes space in the Raft log, and in the audit database with its indexes and its write-ahead log.
 DISK_BYTES_PER_EVENT_BYTE = 16
 N_SMALL_GRANTS, N_LARGE_GRANTS, N_REVOCABLE_GRANTS = 1500, 150, 50
@@ -298,7 +300,7 @@ class ShareSweep:
         print(f"{seconds:.1f} s, memory {memory // MIB} MiB, disk {used // MIB} MiB, link {sent >> 10} KiB")
         assert memory < MEMORY_BYTES / 4, "G8 broken: one principal used the memory of all clients"
         if case.caller != "enforcer":
-            share = EVENT_BYTES_PER_S * (seconds + BURST_S)
+            share = (ENDING_BYTES_PER_S if case.method in ENDING_METHODS else EVENT_BYTES_PER_S) * (seconds + BURST_S)
             assert sent < share, "G8 broken: the events exceeded the principal's share"
             assert used < DISK_BYTES_PER_EVENT_BYTE * share, "G8 broken: the disk usage exceeded the principal's share"
         self.probe.wait_checked(self.steady, time.monotonic_ns())
