@@ -14,7 +14,7 @@ void memory_charge_set(struct memory_charge *charge, size_t bytes)
     charge->bytes = bytes;
     charge->account->pool->used += growth;
     /* This is the last access, because another thread may free an empty account. */
-    const int64_t balance = charge->account->bytes += growth;
+    const int64_t balance = atomic_fetch_add(&charge->account->bytes, growth) + growth;
     CHECK(balance >= 0);
 }
 
