@@ -6,7 +6,7 @@ client_rpc = custom_target('client rpc',
   command: [python, '@INPUT@', '@OUTPUT@'],
   install: true, install_dir: [get_option('includedir') / 'lapse', false, false])
 # lapse.h includes "lapse_types.h" without a directory. The path is relative to the build directory.
-client_deps = [proto_dep, handover_dep, urcu_dep, threads_dep,
+client_deps = [proto_dep, urcu_dep, threads_dep,
   declare_dependency(sources: [client_rpc[0], client_rpc[1]], compile_args: '-iquoteclient')]
 
 subdir('lib')

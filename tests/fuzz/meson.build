@@ -61,7 +61,7 @@ make_corpus = executable('make-corpus',
     '../unit/raft/log/log_fixture.c',
     '../unit/store/store_fixture.c',
   ),
-  implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, replica_dep, handover_dep])
+  implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, replica_dep])
 alias_target('make-corpus', make_corpus)
 
 # tests/unit/proto/test_schemas.py decodes the same seeds with generated code.
