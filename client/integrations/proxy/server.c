@@ -142,10 +142,12 @@ static void add_address(struct parameters *parameters, const struct proxy_databa
  * users. A serializable transaction may wait for other transactions before a SELECT starts, and a COMMIT may wait for a
  * standby that is down. The TCP timeouts make the server drop the watchdog of a dead host, which scans would wait
  * for. The lock timeout keeps one blocked statement from delaying all terminations. It is below the default
- * deadlock_timeout, so that the proxy's statement fails in a deadlock, and not an administrator's. */
+ * deadlock_timeout, so that the proxy's statement fails in a deadlock, and not an administrator's. JIT compilation
+ * would take far longer than the queries of the catalogs. */
 static const struct proxy_setting own_settings[] = {{"search_path", "pg_catalog"},
                                                     {"statement_timeout", "0"},
                                                     {"lock_timeout", "500ms"},
+                                                    {"jit", "off"},
                                                     {"idle_session_timeout", "0"},
                                                     {"idle_in_transaction_session_timeout", "0"},
                                                     {"default_transaction_isolation", "read committed"},

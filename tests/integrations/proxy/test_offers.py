@@ -57,6 +57,7 @@ class Offers(unittest.TestCase):
         cls.proxy = Process("proxy", cluster.dir, LAPSE, "proxy", "--config", cluster.dir / "proxy.conf").start()
         cls.addClassCleanup(cls.proxy.stop, signal.SIGINT)
         eventually("the proxy has reported its offers", cls.offers)
+        eventually("both watchdogs are ready", lambda: cls.proxy.log().count("ready to terminate sessions") >= 2)
 
     @classmethod
     def configure(cls, more=""):

@@ -1,6 +1,7 @@
 """Tests `lapse proxy` while users and administrators lock the system catalogs."""
 
 import os
+import pathlib
 import signal
 
 import pytest
@@ -90,6 +91,10 @@ class Locks(ProxyCase):
             "VACUUM removes the dead rows",
             lambda: " 0 are dead but not yet removable" in self.admin.ask("vacuum (verbose, truncate off) pg_class"),
         )
+
+    def test_the_watchdog_reserves_its_locks_without_jit_compilation(self):
+        pid = self.admin.ask("select pid from pg_stat_activity where application_name ^@ 'lapse proxy: watchdog'")
+        self.assertFalse("llvmjit" in pathlib.Path(f"/proc/{int(pid)}/maps").read_text())
 
     def test_a_blocked_watchdog_makes_the_proxy_unready(self):
         eventually("the proxy is ready", lambda: self.readiness()[0] == 200)

@@ -80,6 +80,7 @@ class Scenario(unittest.TestCase):
         )
         proxy = Process("proxy", self.dir, LAPSE, "proxy", "--config", file).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
+        eventually("the watchdog is ready", lambda: "ready to terminate sessions" in proxy.log())
         eventually("the proxy is registered", lambda: "orders" in self.cluster.output("operator", "points"))
 
     def certificate_options(self, name):
