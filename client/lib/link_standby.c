@@ -87,7 +87,10 @@ static int64_t slow_after_ms(const struct client_link *link)
 }
 
 /* Returns the time until the handshake of the current connection counts as slow, or 0 if it does. The time starts when
- * TCP has connected. Before that, the round trip is unknown, and link_near.c already tries the other endpoints. */
+ * TCP has connected. Before that, the round trip is unknown, and link_near.c already tries the other endpoints.
+ *
+ * The time doubles with each round in which all endpoints have failed, up to the connect timeout. Otherwise a fast node
+ * that fails every call, such as one without a quorum, would always replace the handshake of a slower, healthy node. */
 static int64_t handshake_remaining_ms(const struct client_link *link)
 {
     const struct link_connection *current = link->current;
@@ -95,7 +98,8 @@ static int64_t handshake_remaining_ms(const struct client_link *link)
     if (!current->is_connected || stream == NULL)
         return max_i64(scale_timeout_ms(link, SILENT_TIMEOUT_DIVISOR), 1);
     const uint32_t divisor = tls_stream_input_age_ms(stream) < 0 ? SILENT_TIMEOUT_DIVISOR : SLOW_TIMEOUT_DIVISOR;
-    return max_i64(current->connected_ms + scale_timeout_ms(link, divisor) - clock_boot_ms(), 0);
+    const int64_t limit_ms = min_i64(scale_timeout_ms(link, divisor) << link->rounds, scale_timeout_ms(link, 1));
+    return max_i64(current->connected_ms + limit_ms - clock_boot_ms(), 0);
 }
 
 static uint32_t overdue_after_ms(const struct client_link *link)

@@ -442,6 +442,8 @@ static bool on_accept(void *arg, struct stream *stream, const char *address)
     (void)address;
     if (node->stopping)
         return false;
+    if (atomic_load(&node->mode) == FAKE_ACCEPTS_SLOWLY)
+        uv_sleep(200);
     struct connection *connection = mem_calloc(1, sizeof *connection);
     connection->node = node;
     atomic_fetch_add(&node->accepted, 1);

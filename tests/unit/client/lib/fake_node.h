@@ -23,6 +23,7 @@ enum fake_mode {
     FAKE_FAILS,               /* Every call fails with the cluster's `failure`. */
     FAKE_SILENT,              /* Accepts calls and never responds. */
     FAKE_FROZEN,              /* Stops its event loop at the next published event, until the mode changes. */
+    FAKE_ACCEPTS_SLOWLY,      /* Starts each handshake after 200 ms. */
     FAKE_HANGS_UP,            /* Executes the request, then closes the connection without a response. */
     FAKE_ANSWERS_JUNK,        /* Responds with bytes that are not a valid message. */
     FAKE_LAGS,                /* Resends the two events before a watch's resume position. */

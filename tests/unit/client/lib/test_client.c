@@ -21,13 +21,14 @@
 #define LONG_MS 60000 /* A timeout that is longer than any test runs, so that it never affects a result. */
 
 static struct lapse_client *connect_on(struct client_thread *thread, struct fake_cluster *cluster,
-                                       const char *endpoints)
+                                       const char *endpoints, uint32_t connect_timeout_ms)
 {
     struct tls_files files = fixture_files(cluster->pki, "dev1");
     struct lapse_client_options options = {.endpoints = endpoints,
                                            .certificate = files.certificate,
                                            .key = files.key,
                                            .ca_file = files.ca_file,
+                                           .connect_timeout_ms = connect_timeout_ms,
                                            .backoff_max_ms = 50};
     struct lapse_client *client = NULL;
     struct lapse_error error = {0};
@@ -35,9 +36,11 @@ static struct lapse_client *connect_on(struct client_thread *thread, struct fake
     return client;
 }
 
+/* Returns a client that tries one node at a time. The delay before a parallel handshake is a fraction of the connect
+ * timeout, and a busy machine exceeds the default delay. */
 static struct lapse_client *connect_to(struct fake_cluster *cluster, const char *endpoints)
 {
-    return connect_on(NULL, cluster, endpoints);
+    return connect_on(NULL, cluster, endpoints, 10 * LONG_MS);
 }
 
 static void wait_for(bool (*condition)(void *arg), void *arg)
@@ -88,9 +91,9 @@ Test(client, clients_that_share_a_thread_start_and_stop_independently)
     struct lapse_error error;
     fake_node_start(cluster, 0);
     expect(lapse_is_ok(client_thread_new(&thread, &error)));
-    struct lapse_client *staying = connect_on(thread, cluster, fake_endpoints(cluster));
+    struct lapse_client *staying = connect_on(thread, cluster, fake_endpoints(cluster), 0);
     for (int i = 0; i < 10; i++) {
-        struct lapse_client *passing = connect_on(thread, cluster, fake_endpoints(cluster));
+        struct lapse_client *passing = connect_on(thread, cluster, fake_endpoints(cluster), 0);
         if (i % 2 == 0)
             expect_eq(revoke_now(passing, LONG_MS, &error), LAPSE_OK);
         lapse_client_free(passing);
@@ -429,6 +432,21 @@ Test(client, a_call_fails_over_when_a_node_is_unavailable)
         lapse_client_free(client);
     }
     fake_cluster_free(cluster);
+}
+
+Test(client, a_call_reaches_a_slow_node_although_a_failing_node_completes_each_handshake_first)
+{
+    static const enum fake_mode failing[] = {FAKE_UNAVAILABLE, FAKE_HANGS_UP};
+    for (size_t i = 0; i < ARRAY_LEN(failing); i++) {
+        struct fake_cluster *cluster = fake_cluster_new();
+        struct lapse_error error;
+        fake_node_set_mode(fake_node_start(cluster, 0), failing[i]);
+        fake_node_set_mode(fake_node_start_second(cluster), FAKE_ACCEPTS_SLOWLY);
+        struct lapse_client *client = connect_on(NULL, cluster, fake_endpoints(cluster), 0);
+        expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
+        lapse_client_free(client);
+        fake_cluster_free(cluster);
+    }
 }
 
 /* The node's network thread still runs, so the connection appears healthy although calls get no response. */
