@@ -28,7 +28,6 @@
 #define CHECK_TIMEOUT_MS 10000
 #define POSTPONE_TIMEOUT_MS 10000
 #define PAUSE_TIMEOUT_MS 2000
-#define TAKEOVER_TIMEOUT_MS 3000
 /* How long a gRPC client may keep its connection after it was requested to open a new one. */
 #define GRPC_NOTICE_MS 200
 /* Timeout for the last reports to the cluster. It allows one commit within the operating envelope, and a retry. */
@@ -276,7 +275,7 @@ static lapse_result step_taking_over(struct agent *agent, struct lapse_error *er
 {
     const bool has_lease = lapse_is_ok(lapse_guard_wait_ready(agent->point.guard, 0, NULL));
     restart_log_result(agent);
-    if (!has_lease && !has_lasted(&agent->restart, TAKEOVER_TIMEOUT_MS))
+    if (!has_lease && !has_lasted(&agent->restart, GUARD_TAKEOVER_MS))
         return lapse_ok();
     set_state(&agent->restart, RESTART_IDLE);
     agent_http_resume(agent->http);

@@ -2,6 +2,7 @@
 #include <openssl/rand.h>
 
 #include "base/check.h"
+#include "client/lib/guard/guard_handover.h"
 #include "client/lib/guard/guard_internal.h"
 
 #define FAILED_PAUSE_MS 5000
@@ -15,9 +16,8 @@
 #define SLOW_START_DOUBLINGS_MAX 3
 /* If an iteration of the guard's loop starts more than this late, the thread is assumed to have been starved of CPU. */
 #define LATE_US 100000
-/* A restarted agent pauses its checks for TAKEOVER_US. Within that time, it tries other nodes after a silence that is
- * slightly longer than a handshake over the slowest link of the operating envelope. */
-#define TAKEOVER_US 3000000
+/* Within GUARD_TAKEOVER_MS, a restarted agent tries other nodes after this silence, which is slightly longer than a
+ * handshake over the slowest link of the operating envelope. */
 #define TAKEOVER_SILENCE_US 750000
 
 /* --- The stream's progress ---------------------------------------------------------------------------------------- */
@@ -218,7 +218,7 @@ static int64_t shorten_for_takeover(const struct lapse_guard *guard, int64_t at_
     const int64_t silent_us =
         max_i64(guard->failover.wait.step_us, guard->stream.last_contact_us) + TAKEOVER_SILENCE_US;
     const bool is_urgent =
-        guard->handover.sessions_until_us != 0 && silent_us < guard->failover.started_us + TAKEOVER_US;
+        guard->handover.sessions_until_us != 0 && silent_us < guard->failover.started_us + GUARD_TAKEOVER_MS * 1000;
     return is_urgent && at_us != INT64_MAX ? min_i64(at_us, silent_us) : at_us;
 }
 

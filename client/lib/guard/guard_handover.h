@@ -14,6 +14,9 @@
 #include "client/lib/include/lapse_guard.h"
 #include "proto/handover.h"
 
+/* Maximum time for which the successor delays checks while it waits for its first lease. */
+#define GUARD_TAKEOVER_MS 3000
+
 /* Returns true if a session reaches its deadline within `ms`, or awaits the final event of its previous grant. A
  * handover would terminate such a session. */
 bool guard_has_deadline_within(struct lapse_guard *guard, uint32_t ms);
