@@ -43,7 +43,7 @@ system_sim = executable('lapse-system-sim', system_sources, files(
 quick += system_sim
 checked += system_sim
 
-test('sim of the system', system_sim, args: ['--seeds', '10'], suite: 'quick', timeout: 1200)
+test('sim of the system', system_sim, args: ['--seeds', '10'], suite: 'quick', timeout: 1200, priority: 1)
 
 # The seeds are fixed; scripts/test --all adds new ones to the tests that are named after a guarantee.
 short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-points,bursts']
