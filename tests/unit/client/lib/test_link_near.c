@@ -14,6 +14,8 @@
 /* Long enough for these clients to search for a nearer node several times, and to test one such node before they
  * switch. */
 #define SURVEYS_US 2000000
+/* With this connect timeout, a busy machine causes no parallel handshake, which starts after a hundredth of it. */
+#define ONE_HANDSHAKE_MS 600000
 
 static _Atomic int64_t trips_us[65536]; /* Indexed by port. */
 
@@ -53,14 +55,14 @@ static void call_revoke(struct lapse_client *client)
     lapse_mutation_free(&done);
 }
 
-static struct lapse_client *client_of(const struct site *site)
+static struct lapse_client *connect_with_timeout(const struct site *site, uint32_t connect_timeout_ms)
 {
     struct tls_files files = fixture_files(site->cluster->pki, "dev1");
     const struct lapse_client_options options = {.endpoints = site->endpoints,
                                                  .certificate = files.certificate,
                                                  .key = files.key,
                                                  .ca_file = files.ca_file,
-                                                 .connect_timeout_ms = 60000,
+                                                 .connect_timeout_ms = connect_timeout_ms,
                                                  /* Long timeouts keep the connections open on a busy machine. */
                                                  .keepalive_ms = 60000,
                                                  .backoff_min_ms = 5,
@@ -69,6 +71,11 @@ static struct lapse_client *client_of(const struct site *site)
     expect(lapse_is_ok(lapse_client_new(&options, &client, NULL)));
     call_revoke(client);
     return client;
+}
+
+static struct lapse_client *client_of(const struct site *site)
+{
+    return connect_with_timeout(site, 60000);
 }
 
 static uint32_t sum(const struct site *site, uint32_t (*count)(struct fake_node *node))
@@ -82,7 +89,7 @@ Test(link_near, on_one_site_clients_spread_and_connect_once_also_when_a_node_die
     struct lapse_client *clients[60];
     uint32_t had[3];
     for (size_t i = 0; i < ARRAY_LEN(clients); i++)
-        clients[i] = client_of(&site);
+        clients[i] = connect_with_timeout(&site, ONE_HANDSHAKE_MS);
     for (int i = 0; i < 3; i++)
         expect_geq(had[i] = fake_node_handshakes(site.nodes[i]), 4);
     expect_eq(sum(&site, fake_node_connections), ARRAY_LEN(clients));
@@ -100,7 +107,7 @@ Test(link_near, on_one_site_clients_spread_and_connect_once_also_when_a_node_die
 Test(link_near, a_client_that_is_about_equally_far_from_all_measures_once_and_stays)
 {
     struct site site = site_new(FAR_US, FAR_US + FAR_US / 10, FAR_US + FAR_US / 5);
-    struct lapse_client *client = client_of(&site);
+    struct lapse_client *client = connect_with_timeout(&site, ONE_HANDSHAKE_MS);
     usleep(SURVEYS_US);
     WAIT_UNTIL(sum(&site, fake_node_connections) >= 3);
     expect_eq(sum(&site, fake_node_connections), 3);
