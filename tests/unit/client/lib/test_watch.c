@@ -350,6 +350,20 @@ Test(watch, leaves_a_node_that_stops_sending)
     teardown(&f);
 }
 
+/* The fake nodes send no progress, so each stream is established and then times out. */
+Test(watch, reaches_a_slow_node_although_the_node_that_it_leaves_completes_each_handshake_first)
+{
+    struct fixture f;
+    setup_cluster(&f, 1);
+    struct fake_node *slow = fake_node_start_second(f.cluster);
+    fake_node_set_mode(slow, FAKE_ACCEPTS_SLOWLY);
+    setup_client(&f, (struct lapse_client_options){.endpoints = fake_endpoints(f.cluster)});
+    start_watch(&f, &(struct lapse_watch_options){.progress_ms = 100});
+    WAIT_FOR(&f.seen, fake_node_calls(slow) >= 2 || f.seen.n_connects >= 30);
+    expect_geq(fake_node_calls(slow), 2);
+    teardown(&f);
+}
+
 /* The fake nodes send no hints, and none of the watch's timeouts expires during the test. */
 Test(watch, moves_to_a_responsive_node_while_a_keepalive_ping_is_overdue)
 {
