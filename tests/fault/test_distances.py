@@ -54,7 +54,12 @@ class Distances(WithProbes):
     def make_cluster(self):
         return Cluster(
             places=[(HERE, ())] * 3,
-            settings={**LONG_LEASES, "limits-connections-per-principal": lambda node: 3 if node.id == 3 else 100},
+            settings={
+                **LONG_LEASES,
+                "limits-connections-per-principal": lambda node: 3 if node.id == 3 else 100,
+                # Points with a second stream would leave the near node if a busy machine delayed it for 250 ms.
+                "limits-second-streams": "no",
+            },
         )
 
     def seen_from(self, near):

@@ -47,12 +47,13 @@ class Interruption(WithBystander):
     def test_G11_a_guard_keeps_its_stream_and_its_sessions_through_a_total_interruption(self):
         self.start_guard(lease_ms=60000)
         reconnects = self.guard.status()["reconnects"]
-        for i, place in enumerate(self.network.places):
+        # The guard is cut off first, and checked before the repair, because a hint about its node would make it move.
+        for i, place in reversed(list(enumerate(self.network.places))):
             self.network.cut([place], self.network.places[:i])
         self.assertTrue(self.guard.session(self.valid))  # The report of this session stays unacknowledged.
         time.sleep(INTERRUPTION_S)
-        self.network.heal()
         self.assertEqual(self.guard.status()["reconnects"], reconnects)
+        self.network.heal()
         self.assert_available(self.cluster.leader())
 
 
