@@ -2,52 +2,28 @@
 
 The packets themselves are delayed, so TCP measures the distance."""
 
-import fcntl
 import json
 import os
-import struct
-import threading
 import time
 import types
-from queue import SimpleQueue
 
 import pytest
 
 from tests.support import namespaces, network
 from tests.support.harness import LONG_LEASES, Cluster, eventually
+from tests.support.network import FAR, HERE
 from tests.support.probe import WithProbes
 
 pytestmark = [pytest.mark.isolated(by=namespaces.network), pytest.mark.no_sanitizer]
 
-HERE, FAR = "10.78.0.1", "10.78.0.2"
 WAY_S = 0.06
-TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
 
 
 @pytest.fixture(scope="module", autouse=True)
 def distant_address():
-    """Forwards each packet that is sent to FAR to HERE, after WAY_S and with FAR as its source. Swapping the two
-    addresses keeps all checksums valid."""
     if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
         pytest.skip("requires /dev/net/tun")
-    tun, packets = os.open("/dev/net/tun", os.O_RDWR), SimpleQueue()
-    fcntl.ioctl(tun, TUNSETIFF, struct.pack("16sH22x", b"far", IFF_TUN_NO_PI))
-    network.ip("address", "add", f"{HERE}/24", "dev", "far")
-    for device in ("lo", "far"):
-        network.ip("link", "set", device, "up")
-
-    def take():
-        while packet := os.read(tun, 65536):
-            if packet[0] >> 4 == 4:
-                packets.put((time.monotonic() + WAY_S, packet[:12] + packet[16:20] + packet[12:16] + packet[20:]))
-
-    def give():
-        for due, packet in iter(packets.get, None):
-            time.sleep(max(0, due - time.monotonic()))
-            os.write(tun, packet)
-
-    for work in (take, give):
-        threading.Thread(target=work, daemon=True).start()
+    network.add_distant_address(WAY_S)
 
 
 class Distances(WithProbes):

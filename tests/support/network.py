@@ -7,13 +7,19 @@ error, and connections stay open."""
 
 import contextlib
 import ctypes
+import fcntl
 import os
+import struct
 import subprocess
+import threading
 import time
+from queue import SimpleQueue
 
 BRIDGE = "10.77.0.254"
 UNUSED = "10.77.0.253"
 NOBODY = "02:00:00:00:00:01"
+HERE, FAR = "10.78.0.1", "10.78.0.2"
+TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
 
 
 def ip(*args, place=()):
@@ -24,6 +30,29 @@ def set_namespace(file):
     """Moves the calling thread to the network namespace that `file` refers to."""
     if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), 0) != 0:
         raise OSError(ctypes.get_errno(), f"cannot enter the network namespace {file.name}")
+
+
+def add_distant_address(delay_s):
+    """Forwards each packet that is sent to FAR to HERE, after `delay_s` and with FAR as its source. Swapping the two
+    addresses keeps all checksums valid."""
+    tun, packets = os.open("/dev/net/tun", os.O_RDWR), SimpleQueue()
+    fcntl.ioctl(tun, TUNSETIFF, struct.pack("16sH22x", b"far", IFF_TUN_NO_PI))
+    ip("address", "add", f"{HERE}/24", "dev", "far")
+    for device in ("lo", "far"):
+        ip("link", "set", device, "up")
+
+    def receive():
+        while packet := os.read(tun, 65536):
+            if packet[0] >> 4 == 4:
+                packets.put((time.monotonic() + delay_s, packet[:12] + packet[16:20] + packet[12:16] + packet[20:]))
+
+    def deliver():
+        for due, packet in iter(packets.get, None):
+            time.sleep(max(0, due - time.monotonic()))
+            os.write(tun, packet)
+
+    for work in (receive, deliver):
+        threading.Thread(target=work, daemon=True).start()
 
 
 class Host:
