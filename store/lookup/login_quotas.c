@@ -153,8 +153,10 @@ void login_quotas_remove(struct store *store, const struct object *object)
 
 void login_quotas_lock(struct store *store, const struct lock *lock, bool locked)
 {
-    char name[LOGIN_NAME_SIZE + 1], quota[QUOTA_NAME_MAX];
-    uint32_t item;
+    char name[LOGIN_NAME_SIZE + 1];
+    /* A restore indexes the locks before it validates and counts the logins. */
+    if (store->login_quotas == NULL)
+        return;
     int len = snprintf(name, sizeof name, "%.*s %.*s", (int)lock->subject.len, lock->subject.data,
                        (int)lock->target.len, lock->target.data);
     if (len > LOGIN_NAME_SIZE) /* The name is too long to belong to a login. */
@@ -163,9 +165,7 @@ void login_quotas_lock(struct store *store, const struct lock *lock, bool locked
     if (object == NULL)
         return;
     const struct login login = logins_read(object);
-    /* Skip the update if the login is not counted yet, because a restore indexes locks before logins. */
-    if (object->due_ms == login.until_ms &&
-        find_quota(store, quota_name(&login, (struct slice){0}, quota), &item) != NULL)
+    if (object->due_ms == login.until_ms)
         adjust_quotas(store, &login, locked ? -1 : 1, 0);
 }
 

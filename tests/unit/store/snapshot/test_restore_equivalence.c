@@ -14,6 +14,7 @@
 #include "proto/grant/lock.h"
 #include "store/lookup/limits.h"
 #include "store/lookup/rules.h"
+#include "store/state/apply.h"
 #include "tests/unit/store/random_commands.h"
 #include "tests/unit/store/last_operator.h"
 #include "tests/unit/unit.h"
@@ -342,4 +343,61 @@ Test(restore_equivalence, a_repeatedly_restored_store_behaves_like_one_that_neve
                "the runs are worth something: no command %d took effect", type);
     for (unsigned type = STORE_EVENT_TASK_STARTED; type <= STORE_EVENT_TASK_ENDED; type++)
         expect(event_types_have(told, type), "the runs are worth something: no event %u", type);
+}
+
+/* --- malformed objects -------------------------------------------------------------------------------------------- */
+
+/* Returns false for the index entries, whose values are empty or unstructured. */
+static bool is_decoded(enum object_kind kind)
+{
+    return kind != OBJECT_SCIM_MEMBER && kind != OBJECT_SCIM_KEY && kind != OBJECT_TASK_MEMBER;
+}
+
+/* Restores one snapshot for each object, in which only that object's value is malformed and the digest is correct.
+ * Counts the rejected snapshots by the kind of the object. Frees the store, whose indexes become invalid. */
+static void restore_each_object_malformed(struct store *store, uint32_t rejected[OBJECT_KINDS])
+{
+    uint32_t n_held;
+    struct held_object **held = object_table_freeze(&store->objects, &n_held);
+    for (enum object_kind kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
+        for (uint32_t i = 0; is_decoded(kind) && i < store->objects.kinds[kind].n; i++) {
+            const struct object *object = object_at(&store->objects, kind, i);
+            struct object malformed = *object;
+            struct lapse_error error;
+            malformed.value = slice_str("\xFF");
+            object_put(&store->objects, &store->digest, &malformed);
+            struct buf bytes = fixture_snapshot(store, 1u << 20);
+            expect_null(fixture_restore(buf_slice(&bytes), bytes.len, &options, &error), "kind %d", kind);
+            expect(error.code == LAPSE_DATA_LOSS && strstr(error.message, "digest") == NULL, "%s", error.message);
+            rejected[kind]++;
+            buf_free(&bytes);
+            object_put(&store->objects, &store->digest, object);
+        }
+    store_free(store);
+    object_table_thaw(held, n_held);
+}
+
+/* The validation of one object must not decode another that has not been validated yet, because that would abort. */
+Test(restore_equivalence, a_snapshot_with_a_malformed_object_is_rejected)
+{
+    uint32_t rejected[OBJECT_KINDS] = {0};
+    for (uint64_t seed = 1; seed <= 30; seed++) {
+        struct random_commands commands;
+        struct store *store = new_store();
+        random_commands_init(&commands, seed);
+        commands.store = store;
+        for (int i = 0; i < 1500; i++) {
+            struct command command = random_command(&commands);
+            struct store_outcome outcome;
+            command.domains_revision = store_local_domains(store)->revision;
+            commands.now_ms += random_chance(&commands, 30);
+            store_apply(store, &command, commands.now_ms, NULL, NULL, &outcome);
+            if (outcome.error.code == LAPSE_OK && !outcome.repeated)
+                random_command_done(&commands, &command);
+        }
+        restore_each_object_malformed(store, rejected);
+        random_commands_free(&commands);
+    }
+    for (enum object_kind kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
+        expect(!is_decoded(kind) || rejected[kind] > 0, "no seed has created an object of kind %d", kind);
 }
