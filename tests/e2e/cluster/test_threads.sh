@@ -17,10 +17,12 @@ threads=$root/build-threads
 configure "$threads" gcc -Dtests=disabled "${all_features[@]}" -Db_sanitize=thread -Db_lundef=false -Doptimization=0 -Dc_args=-g1
 ninja -C "$threads" node/lapsed
 rm -f "$threads"/race.*
-# ThreadSanitizer does not track libuv's close, Lapse's openat or opendir, so it mistakes a reused descriptor number for the same file.
-printf '%s\n' race:posix_close race:posix_size race_top:closedir >"$threads/not-races"
 # ThreadSanitizer needs fixed address ranges, so disable address space randomisation.
-TSAN_OPTIONS=log_path=$threads/race:suppressions=$threads/not-races setarch -R "$root/build/bench/lapse-bench" points --program "$threads/node/lapsed" \
+TSAN_OPTIONS=log_path=$threads/race:exitcode=0 setarch -R "$root/build/bench/lapse-bench" points --program "$threads/node/lapsed" \
   --points 60 --lease 6s --writes 30 --duration 5s --node-flag=--limits-edge-threads=2
-! compgen -G "$threads/race.*" >/dev/null || { cat "$threads"/race.*; die "ThreadSanitizer has found the above"; }
+# ThreadSanitizer does not track libuv's close, Lapse's openat or opendir, so it mistakes a reused descriptor number for the same file.
+# A suppression of the disk functions would also hide races on their buffers, so only the reports about descriptors are omitted.
+races=$(find "$threads" -maxdepth 1 -name 'race.*' -exec cat {} + | sed '/^ThreadSanitizer: reported /d' |
+  awk -v RS='==================\n' 'NF && !(/Location is file descriptor/ && /disk_posix\.c|#0 closedir/)')
+[ -z "$races" ] || { echo "$races"; die "ThreadSanitizer has found the above"; }
 say "no data race was found"
