@@ -89,12 +89,7 @@ class Evidence(unittest.TestCase):
         with tempfile.TemporaryDirectory() as temporary:
             export, keys = pathlib.Path(temporary) / "audit.jsonl", pathlib.Path(temporary) / "keys.json"
             export.write_text(self.lapse("audit", "export"))
-            keys.write_text(
-                eventually(
-                    "the keys of all nodes are listed",
-                    lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text,
-                )
-            )
+            keys.write_text(self.cluster.audit_keys())
             offline = self.document(grant, "--export", export, "--keys", keys)
             self.assertEqual(offline["timeline"], live["timeline"])
             self.assertTrue(offline["complete"], offline["checks"])
@@ -130,12 +125,7 @@ class Evidence(unittest.TestCase):
         )
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
-            keys.write_text(
-                eventually(
-                    "the keys of all nodes are listed",
-                    lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text,
-                )
-            )
+            keys.write_text(self.cluster.audit_keys())
             whole = self.document(grant, "--keys", keys)
         self.assertEqual(whole["timeline"], timeline["timeline"])
         self.assertIn("form one chain", whole["proof"]["text"])
@@ -165,10 +155,7 @@ class Evidence(unittest.TestCase):
         self.assertTrue(timeline["complete"] and timeline["proof"]["verified"], timeline["checks"])
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
-            text = eventually(
-                "the keys of all nodes are listed",
-                lambda: (text := self.lapse("audit", "keys")).count("\n") == 3 and text,
-            )
+            text = self.cluster.audit_keys()
             keys.write_text(text)
             self.document(mine, "--keys", keys, user="dev1")
             keys.write_text(re.sub(r'"node_id":"([123])"', lambda found: f'"node_id":"{int(found[1]) % 3 + 1}"', text))

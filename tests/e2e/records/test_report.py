@@ -56,12 +56,7 @@ class Report(unittest.TestCase):
         with tempfile.TemporaryDirectory() as temporary:
             export, keys = pathlib.Path(temporary) / "audit.jsonl", pathlib.Path(temporary) / "keys.json"
             export.write_text(self.cluster.lapse("auditor", "audit", "export").stdout)
-            keys.write_text(
-                eventually(
-                    "the keys of all nodes are listed",
-                    lambda: (text := self.cluster.lapse("auditor", "audit", "keys").stdout).count("\n") == 3 and text,
-                )
-            )
+            keys.write_text(self.cluster.audit_keys())
             live, offline = (
                 json.loads(self.report("--format", "json", *args))
                 for args in ((), ("--export", export, "--keys", keys))

@@ -43,12 +43,7 @@ class Verify(unittest.TestCase):
 
     @classmethod
     def all_keys(cls):
-        """Waits for the keys of all three nodes. A node learns the other nodes' keys gradually, and any node may
-        sign."""
-        keys = eventually(
-            "a node knows the keys of all three", lambda: (text := cls.lapse("audit", "keys")).count("\n") == 3 and text
-        )
-        return cls.save("keys.json", keys)
+        return cls.save("keys.json", cls.cluster.audit_keys())
 
     def verify(self, path, *args, code=0):
         """Runs the verification with an empty environment, so it has no cluster and no certificate."""
@@ -254,10 +249,7 @@ class Verify(unittest.TestCase):
             old.wait_ready()
             for _ in range(4):
                 old.request_active()
-            keys = eventually(
-                "the keys of all nodes are listed",
-                lambda: (text := old.lapse("auditor", "audit", "keys").stdout).count("\n") == 3 and text,
-            )
+            keys = old.audit_keys()
             last = old.status(old.nodes[0]).revision
             before = self.archive("before-loss", lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
             head = eventually(

@@ -573,7 +573,7 @@ class ProxyTest(ProxyCase):
     def assert_verified(self, session):
         """Verifies the session's statements offline, and checks that a modified or removed statement is detected."""
         keys, export, changed = (self.cluster.dir / name for name in ("keys.json", "export.jsonl", "changed.jsonl"))
-        keys.write_text(self.cluster.lapse("auditor", "audit", "keys").stdout)
+        keys.write_text(self.cluster.audit_keys())
         export.write_text(self.cluster.lapse("auditor", "audit", "export").stdout)
         verify = lambda file, code: self.cluster.lapse(
             "auditor", "audit", "verify", export, "--keys", keys, "--statements", file, code=code

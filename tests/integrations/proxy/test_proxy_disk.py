@@ -266,7 +266,7 @@ class DiskTest(ProxyCase):
         files = self.files()
         self.assertEqual(len(files), 4)
         keys, export = self.cluster.dir / "keys.jsonl", self.cluster.dir / "export.jsonl"
-        keys.write_text(self.cluster.output("auditor", "audit", "keys"))
+        keys.write_text(self.cluster.audit_keys())
         export.write_text(self.cluster.output("auditor", "audit", "export"))
 
         def verify(*files):
