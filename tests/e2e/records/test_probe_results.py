@@ -6,7 +6,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import Cluster, eventually, grpc, principal, refused
+from tests.support.harness import Cluster, grpc, principal, refused
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -76,7 +76,7 @@ class ProbeResults(unittest.TestCase):
         found = self.cluster.output("auditor", "audit", "query", "--resource", "db/prod/*", "--type", "PROBE_RESULT")
         self.assertIn("a page was still shown", found)
         export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
-        keys.write_text(eventually("the node's key is listed", lambda: self.cluster.output("auditor", "audit", "keys")))
+        keys.write_text(self.cluster.audit_keys())
         export.write_text(self.cluster.output("auditor", "audit", "export"))
         self.cluster.output("auditor", "audit", "verify", export, "--keys", keys)
         reported = [json.loads(line) for line in export.read_text().splitlines() if "EVENT_PROBE_RESULT" in line]
