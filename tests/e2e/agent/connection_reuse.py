@@ -8,6 +8,7 @@ import socket
 import threading
 
 from tests.e2e.agent.conformance import CREDENTIALS, Application, require_proxies
+from tests.support import reverse_proxies
 from tests.support.harness import Cluster
 
 
@@ -56,7 +57,7 @@ class ConnectionReuse:
             list(pool.map(send, range(clients)))
         return (self.relay.count - before) / self.REQUESTS
 
-    def test_the_proxy_reuses_its_connections_to_the_agent(self):
+    def test_the_proxy_reuses_its_connections_to_the_agent_if_that_is_safe(self):
         require_proxies(self.proxy_class)
         self.relay = CountingRelay()
         self.proxy = self.proxy_class(self.enterContext(Cluster()), Application().port, check_port=self.relay.port)
@@ -68,5 +69,7 @@ class ConnectionReuse:
                 print(f"{self.proxy.name}, status {status}, {clients} clients: {rate:.3f} connections per request")
                 with self.subTest(status=status, clients=clients):
                     self.assertGreater(self.relay.count, 0)
-                    if clients <= self.reuses_up_to:
+                    if isinstance(self.proxy, reverse_proxies.Caddy):
+                        self.assertEqual(rate, 1, "a connection in Caddy's pool can lead to the application")
+                    elif clients <= self.reuses_up_to:
                         self.assertLess(rate, 0.1)

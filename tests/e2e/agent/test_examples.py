@@ -1,7 +1,9 @@
 """Runs every example of a reverse proxy with each of its recipes, which are the lines that begin with a tag such as
-"#public". Requires caddy, traefik, envoy and oauth2-proxy in PATH."""
+"#public". Requires caddy, traefik, envoy, oauth2-proxy and wrk in PATH."""
 
+import concurrent.futures
 import contextlib
+import os
 import re
 import shutil
 import time
@@ -12,7 +14,7 @@ from tests.e2e.agent import conformance
 from tests.e2e.agent.conformance import CREDENTIALS, MEANINGS, WEBSOCKET, interpretations
 from tests.e2e.agent.sites import Site, is_flowing
 from tests.support import gateways, reverse_proxies
-from tests.support.harness import ROOT
+from tests.support.harness import ROOT, run
 from tests.support.proxies import user
 
 pytestmark = pytest.mark.external
@@ -34,14 +36,19 @@ ROWS.remove(("caddy_debian", "balancer"))
 LOGIN = tuple(user("dev1").items())
 
 
-@pytest.fixture(scope="module", params=ROWS, ids="-".join)
-def site(request):
-    name, recipe = request.param
+def start_site(stack, name, recipe):
+    """Returns a running example, in which dev1 has a grant for /start."""
     if name.endswith("_sso") and not shutil.which("oauth2-proxy"):
         pytest.skip("requires oauth2-proxy")
+    started = Site(stack, EXAMPLES[name].variant(recipes=(recipe,)))
+    started.grant = started.proxy.grant("/start")
+    return started
+
+
+@pytest.fixture(scope="module", params=ROWS, ids="-".join)
+def site(request):
     with contextlib.ExitStack() as stack:
-        started = Site(stack, EXAMPLES[name].variant(recipes=(recipe,)))
-        started.grant = started.proxy.grant("/start")
+        started = start_site(stack, *request.param)
         with started.bystander():
             yield started
 
@@ -190,3 +197,21 @@ def test_every_recipe_has_a_test():
         files = filter(lambda path: path.is_file(), (ROOT / example.file).parent.iterdir())
         tags = {tag for file in files for tag in re.findall(r"(?m)^\s*#(\w+) ", file.read_text())}
         assert tags == {*RECIPES, *(("tls", "certificates", "jwt") if example.name == "envoy" else ())}
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_concurrent_requests_never_bypass_the_check(name, monkeypatch):
+    """Without "keepalive off", Caddy sends some checks to the application. That race requires the kernel to preempt one
+    of Caddy's threads, so Go programs get more threads than the machine has CPUs."""
+    monkeypatch.setenv("GOMAXPROCS", str(8 * os.cpu_count()))
+    headers = [f"--header={header}: {value}" for header, value in CREDENTIALS.items()]
+    with contextlib.ExitStack() as stack:
+        site = start_site(stack, name, "plain")
+
+        def send_requests(path, clients):
+            return run("wrk", "-t1", f"-c{clients}", "-d20s", *headers, f"http://127.0.0.1:{site.proxy.port}{path}")
+
+        with site.bystander(), concurrent.futures.ThreadPoolExecutor() as pool:
+            allowed, denied = pool.map(send_requests, ("/start", "/admin"), (100, 4))
+    assert {lines[0].split()[1] for lines in site.application.requests} == {"/start"}
+    assert "Non-2xx" in denied.stdout and "Non-2xx" not in allowed.stdout
