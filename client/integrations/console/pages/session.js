@@ -196,7 +196,8 @@ export async function refreshInfo() {
   const response = await authenticatedFetch('/console/info')
     .then(it => it.json())
     .catch(() => null);
-  if (response === null) return;
+  // The console also serves this path for a login that has ended. Such a response must not replace the login page.
+  if (response === null || state.get() === OUT) return;
   if (token) sessionStorage.setItem(KEY, token);
   state.set(IN);
   if (response.time_ms) updateClusterTime(response.time_ms);

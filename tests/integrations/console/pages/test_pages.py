@@ -757,8 +757,19 @@ class BehindNginx(SharedConsole, Accessible):
         visitor.types("Action", "read")
         visitor.types("Reason", f"order 4711 of {name} hangs")
         self.cluster.output("operator", "logout", f"user:{name}", "--reason", "a test", "--yes")
-        visitor.press("Request access")
+        # The form is already gone if one of its lookups was rejected first.
+        visitor.browser.execute_script("document.querySelector('form')?.requestSubmit()")
         visitor.sees("Log in")
+
+    def test_a_late_refresh_of_the_identity_does_not_replace_the_login_page(self):
+        """The page schedules such a refresh when the cluster terminates its event stream."""
+        refresh = """
+          import(new URL('session.js', document.querySelector('script[type=module]').src))
+            .then(session => session.refreshInfo().then(() => session.state.get()))
+            .then(arguments[0])"""
+        with Visitor("dev7") as dev:
+            self.type_a_request_and_lose_the_login(dev, "dev7")
+            self.assertEqual(dev.browser.execute_async_script(refresh), "out")
 
     def test_expired_login_loses_no_input(self):
         with Visitor("dev2") as dev:
