@@ -18,6 +18,7 @@ class CountingRelay:
     def __init__(self):
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port, self.target_port, self.count = self.listener.getsockname()[1], None, 0
+        self.count_lock = threading.Lock()
         threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self):
@@ -30,7 +31,9 @@ class CountingRelay:
                 selector.register(client, selectors.EVENT_READ, server)
                 selector.register(server, selectors.EVENT_READ, client)
                 # HAProxy's health checks also open connections.
-                self.count += not client.recv(12, socket.MSG_PEEK).startswith(b"GET /healthz")
+                if not client.recv(12, socket.MSG_PEEK).startswith(b"GET /healthz"):
+                    with self.count_lock:
+                        self.count += 1
                 while (ready := selector.select()[0][0]) and (data := ready.fileobj.recv(65536)):
                     ready.data.sendall(data)
 
