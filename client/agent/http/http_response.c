@@ -65,7 +65,7 @@ enum MHD_Result http_respond_readiness(struct MHD_Connection *connection, struct
 /* --- Decisions ---------------------------------------------------------------------------------------------------- */
 
 /* Sends a decision with the X-Lapse- headers. The body of a denial is `page`, or text if `page` is NULL. A permit has
- * no body, because nginx and Caddy would close the connection instead of reading it. */
+ * no body, because nginx would close the connection instead of reading it. */
 static enum MHD_Result send_decision(struct MHD_Connection *connection, const struct agent_response *response,
                                      const char *page, const char *page_url)
 {
