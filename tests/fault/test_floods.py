@@ -20,6 +20,9 @@ pytestmark = pytest.mark.slow
 
 FLOOD = 20000
 BATCH = 200
+# These calls are complete, so they exceed the limit of concurrent streams only if the node reads enough of them in one
+# turn. A slower node rejects each call, and keeps the connection.
+MALFORMED = "malformed messages"
 # A request with the largest fields, in bytes: 16 labels (key 63, value 255), 16 actions (32), the resource (256) and
 # the justification (1024).
 LARGEST = dict(
@@ -64,12 +67,25 @@ def floods():
         "HPACK bomb": lambda i, n: frame(
             h.HEADERS, h.END_HEADERS, 2 * i + 1, check + h.literal("x-a", "b" * 3000, indexed=True) + b"\xbe" * 4000
         ),
-        "malformed messages": lambda i, n: streams(
+        MALFORMED: lambda i, n: streams(
             i,
             n,
             lambda s: frame(h.HEADERS, h.END_HEADERS, s, check) + frame(h.DATA, h.END_STREAM, s, b"\0\0\0\0\2\xff\xff"),
         ),
     }
+
+
+def await_rejections(raw, n_calls):
+    """Waits until the node has rejected every call or has closed the connection. Returns the number of rejections."""
+    rejected = set()
+    with raw.tls.makefile("rb") as file, contextlib.suppress(ConnectionError, ssl.SSLError):
+        while len(rejected) < n_calls and len(head := file.read(9)) == 9:
+            length, kind, flags, stream = struct.unpack(">IBBI", b"\0" + head)
+            file.read(length)
+            assert kind != h.DATA, f"the node accepted the call on stream {stream}"
+            if kind == h.RST_STREAM or (kind == h.HEADERS and flags & h.END_STREAM):
+                rejected.add(stream)
+    return len(rejected)
 
 
 class Floods(unittest.TestCase):
@@ -123,7 +139,10 @@ class Floods(unittest.TestCase):
                     raw, sent = Raw(self.cluster, "proxy1", self.node), 0
                     while sent < FLOOD and raw.send(make(sent, BATCH)):
                         sent += BATCH
-                    eventually(f"{name}: the connection ends", raw.is_closed)
+                    if name == MALFORMED:
+                        print(f"{name}: {await_rejections(raw, sent)} of {sent} calls were rejected")
+                    else:
+                        eventually(f"{name}: the connection ends", raw.is_closed)
                     raw.close()
             normal.assert_progress()
         self.assertEqual(normal.terms, normal.terms_after)
