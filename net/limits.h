@@ -21,5 +21,8 @@
 /* Maximum number of connections to the login port whose PROXY protocol header is incomplete. Another one closes the
  * oldest. */
 #define LIMIT_PROXY_PROTOCOL_PENDING 128u
+/* Number of connections that are accepted in one loop iteration (40 us each). With fewer, a busy loop would drain its
+ * listen backlog too slowly. With more, a connection flood could block the loop. */
+#define LIMIT_ACCEPTS 16u
 
 #endif

@@ -10,6 +10,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <uv.h>
+
 #include "base/bytes.h"
 #include "base/check.h"
 #include "net/host_port.h"
@@ -118,6 +120,14 @@ lapse_result listen_open(const char *address, int *fd, struct lapse_error *error
         return lapse_fail(error, LAPSE_UNAVAILABLE, "can't listen on %s: %s", address, strerror(errno));
     *fd = socket_fd;
     return lapse_ok();
+}
+
+int listen_accept(const uv_stream_t *listener)
+{
+    uv_os_fd_t fd;
+    if (uv_fileno((const uv_handle_t *)listener, &fd) != 0)
+        return -1;
+    return accept4(fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
 }
 
 uint16_t listen_port(int fd)

@@ -6,6 +6,8 @@
 
 #include "base/result.h"
 
+struct uv_stream_s;
+
 /* Number of connections that may wait to be accepted. The kernel caps it at net.core.somaxconn. If the backlog is full,
  * a TCP client retries only after a second, and the non-blocking client of a Unix socket, such as nginx, fails. */
 #define LISTEN_BACKLOG 4096
@@ -18,6 +20,12 @@ lapse_result listen_open(const char *address, int *fd, struct lapse_error *error
  * UNAVAILABLE with a message that names `setting`. */
 lapse_result listen_open_host(const char *setting, const char *host, uint16_t port, int *fd,
                               struct lapse_error *error) LAPSE_MUST_USE;
+/* Accepts a connection from the backlog of a listening libuv handle, without blocking. Returns a socket that the caller
+ * owns, or -1 if the backlog is empty, the handle is closing, or an error occurs.
+ *
+ * Since version 1.45, libuv accepts only one connection in each loop iteration, so a connection callback uses this
+ * function for the others. libuv still handles errors, such as a lack of file descriptors, in the next iteration. */
+int listen_accept(const struct uv_stream_s *listener);
 /* Returns the socket's local port, or 0 for a Unix socket. */
 uint16_t listen_port(int fd);
 /* Removes a stale Unix socket file. Returns UNAVAILABLE if another process is listening on it or the file is not a

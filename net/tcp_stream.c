@@ -14,6 +14,7 @@
 
 #include "base/check.h"
 #include "net/host_port.h"
+#include "net/limits.h"
 #include "net/listen.h"
 
 #define INPUT_SIZE (64u * 1024)
@@ -288,6 +289,15 @@ static void init_socket(uv_loop_t *loop, union socket_handle *io, bool unix_sock
     CHECK((unix_socket ? uv_pipe_init(loop, &io->pipe, 0) : uv_tcp_init(loop, &io->tcp)) == 0);
 }
 
+/* Gives `fd` to an initialized handle, or closes it after a failure. Returns libuv's status. */
+static int adopt_socket(union socket_handle *io, int fd)
+{
+    const int result = io->handle.type == UV_TCP ? uv_tcp_open(&io->tcp, fd) : uv_pipe_open(&io->pipe, fd);
+    if (result != 0)
+        (void)close(fd);
+    return result;
+}
+
 static struct tcp_stream *stream_new(uv_loop_t *loop, bool unix_socket, const struct tcp_options *options)
 {
     struct tcp_stream *tcp = mem_calloc(1, sizeof *tcp);
@@ -376,11 +386,9 @@ lapse_result tcp_connect(uv_loop_t *loop, const char *address, const struct tcp_
 lapse_result tcp_adopt(uv_loop_t *loop, int fd, const struct tcp_options *options, struct stream_handler handler,
                        void *owner, struct stream **stream, struct lapse_error *error)
 {
-    bool unix_socket = uv_guess_handle(fd) == UV_NAMED_PIPE;
-    struct tcp_stream *tcp = stream_new(loop, unix_socket, options);
-    int result = unix_socket ? uv_pipe_open(&tcp->io.pipe, fd) : uv_tcp_open(&tcp->io.tcp, fd);
+    struct tcp_stream *tcp = stream_new(loop, uv_guess_handle(fd) == UV_NAMED_PIPE, options);
+    int result = adopt_socket(&tcp->io, fd);
     if (result != 0) {
-        (void)close(fd);
         close_handles(tcp); /* No handler is set yet, so no callback runs. */
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot use the socket: %s", uv_strerror(result));
     }
@@ -393,21 +401,32 @@ lapse_result tcp_adopt(uv_loop_t *loop, int fd, const struct tcp_options *option
 
 /* --- Listening ---------------------------------------------------------------------------------------------------- */
 
-static void on_connection(uv_stream_t *server, int status)
+/* Passes a new stream to the listener's owner. `result` is libuv's status of opening the stream's socket. */
+static void offer_stream(struct tcp_listener *listener, struct tcp_stream *tcp, int result)
 {
-    struct tcp_listener *listener = server->data;
-    if (status != 0)
-        return;
-    struct tcp_stream *tcp = stream_new(server->loop, server->type != UV_TCP, &listener->options);
-    int result = uv_accept(server, &tcp->io.stream);
     if (result != 0) {
-        fail_stream(tcp, LAPSE_UNAVAILABLE, "accepting failed",
-                    result); /* No handler is set yet, so no callback runs. */
+        /* No handler is set yet, so no callback runs. */
+        fail_stream(tcp, LAPSE_UNAVAILABLE, "accepting failed", result);
     } else if (!listener->accept(listener->arg, &tcp->stream)) {
         tcp->stream.handler = (struct stream_handler){0};
         close_handles(tcp);
     } else {
         schedule_deferred(tcp);
+    }
+}
+
+static void on_connection(uv_stream_t *server, int status)
+{
+    struct tcp_listener *listener = server->data;
+    if (status != 0)
+        return;
+    const bool is_unix = server->type != UV_TCP;
+    struct tcp_stream *tcp = stream_new(server->loop, is_unix, &listener->options);
+    offer_stream(listener, tcp, uv_accept(server, &tcp->io.stream));
+    int fd;
+    for (unsigned n = 1; n < LIMIT_ACCEPTS && (fd = listen_accept(server)) >= 0; n++) {
+        tcp = stream_new(server->loop, is_unix, &listener->options);
+        offer_stream(listener, tcp, adopt_socket(&tcp->io, fd));
     }
 }
 
@@ -457,10 +476,8 @@ lapse_result tcp_listen_on(uv_loop_t *loop, int fd, tcp_accept_cb accept, void *
     created->arg = arg;
     init_socket(loop, &created->io, is_unix);
     created->io.handle.data = created;
-    int result = is_unix ? uv_pipe_open(&created->io.pipe, own) : uv_tcp_open(&created->io.tcp, own);
-    if (result != 0)
-        (void)close(own);
-    else
+    int result = adopt_socket(&created->io, own);
+    if (result == 0)
         result = uv_listen(&created->io.stream, LISTEN_BACKLOG, on_connection);
     if (result != 0) {
         tcp_listener_close(created);

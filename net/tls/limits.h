@@ -8,9 +8,6 @@
 /* Maximum number of TLS handshake steps per event loop iteration. Each step costs 0.1 to 0.4 ms, or several
  * milliseconds with P-384, and unauthenticated peers can trigger steps. */
 #define LIMIT_HANDSHAKE_STEPS 8u
-/* Maximum number of connections accepted per loop iteration (40 us each), so that a connection flood cannot block the
- * loop. */
-#define LIMIT_ACCEPTS 16u
 /* Maximum number of TLS control messages (key updates, session tickets) that a peer may send per 10 s after the
  * handshake. */
 #define LIMIT_TLS_CONTROL_MESSAGES 32u

@@ -1,13 +1,16 @@
 /* A listening port. Each accepted connection becomes a stream with the listener's current identity.
  *
- * libuv accepts connections until the backlog is empty, so a fast enough client could block the loop. Each turn
- * therefore accepts a limited number and leaves the next one unaccepted, which makes libuv pause until it is
- * accepted. */
+ * A loop accepts up to LIMIT_ACCEPTS connections in each iteration. libuv 1.44 would accept all of them, so that a fast
+ * client could block the loop. A connection beyond the limit is therefore left with libuv, which pauses until it is
+ * accepted. Later versions accept only one, which would hide the others from the scheduler of handshakes
+ * (tls_handshakes.c), so the listener accepts those from the backlog itself. */
 #include "net/tls/tls_internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
+
+#include "net/listen.h"
 
 /* The listen backlog. It limits the connections that unauthenticated peers can queue ahead of a known client to the
  * number that is accepted in about one second (tls_pending.c). */
@@ -19,14 +22,24 @@ static void refuse_connection(struct tls_stream *stream)
     tls_stream_abort(stream, LAPSE_OK, "refused");
 }
 
-static void accept_one(struct tls_listener *listener)
+/* Creates the stream for the accepted socket `fd`, or for the connection that libuv holds if `fd` is -1. The stream
+ * replaces the pending connection `evicted`, unless that is NULL. */
+static void accept_one(struct tls_listener *listener, int fd, struct tls_stream *evicted)
 {
     struct sockaddr_storage address = {0};
+    listener->loop->accepts--;
+    if (evicted != NULL)
+        tls_stream_abort(evicted, LAPSE_RESOURCE_EXHAUSTED,
+                         "evicted: too many connections are unauthenticated or have no role");
     struct tls_stream *stream = tls_stream_new(listener->loop->loop, listener->identity, &listener->settings, true);
     CHECK(uv_tcp_init(listener->loop->loop, &stream->tcp) == 0);
     stream->tcp.data = stream;
     stream->handles++;
-    if (uv_accept((uv_stream_t *)&listener->tcp, (uv_stream_t *)&stream->tcp) != 0) {
+    const int status =
+        fd >= 0 ? uv_tcp_open(&stream->tcp, fd) : uv_accept((uv_stream_t *)&listener->tcp, (uv_stream_t *)&stream->tcp);
+    if (status != 0) {
+        if (fd >= 0)
+            (void)close(fd);
         refuse_connection(stream);
         return;
     }
@@ -53,16 +66,23 @@ static void on_connection(uv_stream_t *server, int status)
      * succeed. */
     if (status != 0)
         return;
-    if (listener->loop->accepts == 0 || !tls_listener_try_accept(listener))
+    if (listener->loop->accepts == 0 || !tls_listener_try_accept(listener)) {
         tls_loop_defer_accept(listener);
+        return;
+    }
+    struct tls_stream *evicted;
+    int fd;
+    while (listener->loop->accepts > 0 && tls_pending_find_slot(&listener->pending, &evicted) &&
+           (fd = listen_accept(server)) >= 0)
+        accept_one(listener, fd, evicted);
 }
 
 bool tls_listener_try_accept(struct tls_listener *listener)
 {
-    if (!tls_pending_reserve_slot(&listener->pending))
+    struct tls_stream *evicted;
+    if (!tls_pending_find_slot(&listener->pending, &evicted))
         return false;
-    listener->loop->accepts--;
-    accept_one(listener);
+    accept_one(listener, -1, evicted);
     return true;
 }
 

@@ -64,8 +64,9 @@ static bool is_evicted_before(const struct tls_pending_set *pending, const struc
     return of_a != of_b ? of_a > of_b : get_progress(a) < get_progress(b);
 }
 
-bool tls_pending_reserve_slot(struct tls_pending_set *pending)
+bool tls_pending_find_slot(const struct tls_pending_set *pending, struct tls_stream **evicted)
 {
+    *evicted = NULL;
     if (pending->n < pending->max || pending->max == 0)
         return true;
     struct tls_stream *stream, *first = TAILQ_FIRST(&pending->all);
@@ -74,8 +75,7 @@ bool tls_pending_reserve_slot(struct tls_pending_set *pending)
             first = stream;
     if (get_progress(first) == PROGRESS_PROTECTED)
         return false;
-    tls_stream_abort(first, LAPSE_RESOURCE_EXHAUSTED,
-                     "evicted: too many connections are unauthenticated or have no role");
+    *evicted = first;
     return true;
 }
 

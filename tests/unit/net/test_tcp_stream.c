@@ -1,9 +1,11 @@
 /* Tests plain streams over real local TCP and Unix sockets. */
+#include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "net/limits.h"
 #include "net/tcp_stream.h"
 #include "tests/unit/unit.h"
 
@@ -243,6 +245,31 @@ Test(tcp_stream, a_refused_connection_is_closed)
     while (!client.closed)
         (void)uv_run(&loop, UV_RUN_ONCE);
     expect_eq(client.why.code, LAPSE_UNAVAILABLE);
+    end_all();
+}
+
+static unsigned n_offered;
+
+static bool count_and_refuse(void *arg, struct stream *stream)
+{
+    n_offered++;
+    return accept_none(arg, stream);
+}
+
+Test(tcp_stream, one_loop_iteration_accepts_a_burst_of_connections)
+{
+    int sockets[LIMIT_ACCEPTS];
+    (void)listen_on("127.0.0.1:0", count_and_refuse, false);
+    const struct sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = htons(tcp_listener_port(listener)), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    for (size_t i = 0; i < ARRAY_LEN(sockets); i++) {
+        sockets[i] = socket(AF_INET, SOCK_STREAM, 0);
+        expect_eq(connect(sockets[i], (const struct sockaddr *)&address, sizeof address), 0);
+    }
+    (void)uv_run(&loop, UV_RUN_ONCE);
+    expect_eq(n_offered, ARRAY_LEN(sockets));
+    for (size_t i = 0; i < ARRAY_LEN(sockets); i++)
+        (void)close(sockets[i]);
     end_all();
 }
 

@@ -2,6 +2,7 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 
+#include "net/limits.h"
 #include "net/tls/limits.h"
 #include "tests/unit/net/tls_harness.h"
 
