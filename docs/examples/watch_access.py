@@ -116,8 +116,11 @@ def decide_from(stub, cache):
             received_at = now()
         except queue.Empty:
             pass
-        if read and read.done() and (read.exception() or cache.verify(read.result(), sent_at)):
-            read = None
+        if read and read.done():
+            if read.exception():
+                print("the checkpoint has failed:", read.details(), file=sys.stderr)
+            if read.exception() or cache.verify(read.result(), sent_at):
+                read = None
         if not cache.epoch:
             read, positioned_at = None, now()  # A snapshot has no time limit, because it cannot be resumed.
         elif now() - max(cache.verified_at, positioned_at) > TOLERANCE_S:
@@ -127,6 +130,7 @@ def decide_from(stub, cache):
             sent_at = now()
             read = stub.Preview.future(preview, timeout=TOLERANCE_S)
         yield cache.allows()
+    print("the watch is silent: resuming at the next node", file=sys.stderr)
 
 
 def decide():

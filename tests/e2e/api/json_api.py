@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import ssl
 import urllib.parse
 
 import httpx
@@ -14,11 +15,12 @@ class Api:
 
     def __init__(self, cluster, user, node=None):
         certificate, key, ca = map(str, cluster.pki.files(user))
+        tls = ssl.create_default_context(cafile=ca)
+        tls.load_cert_chain(certificate, key)
         self.options = dict(
             http1=False,
             http2=True,
-            verify=ca,
-            cert=(certificate, key),
+            verify=tls,
             timeout=WAIT_TIMEOUT_S,
             trust_env=False,
             base_url=f"https://{(node or cluster.nodes[0]).endpoint}",

@@ -456,7 +456,8 @@ class DocumentsTest(unittest.TestCase):
             harness.run(ROOT / "scripts/dev-cluster", action, reader.dir / "cluster", 1, env=reader.env)
         reader.shell("operator", f"lapse revoke {missed} --reason 'while nobody listened'")
         eventually("the program resumes its watch", lambda: missed in ends())
-        lines = ends().splitlines()
+        self.assertIn("the watch has failed", ends())
+        lines = [line for line in ends().splitlines() if "EVENT_" in line]
         self.assertEqual(len(lines), len(set(lines)), "an event was printed twice")
 
         if harness.is_built("console"):
