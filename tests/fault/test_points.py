@@ -13,6 +13,7 @@ import threading
 import time
 import unittest
 import uuid
+from types import SimpleNamespace
 
 import pytest
 
@@ -86,30 +87,37 @@ def report_forever(cluster, node, grant, connection, points, registered):
                 pass
 
 
+def run_reporters(cluster, node, grant, connections, points, registered):
+    for i in range(connections):
+        threading.Thread(target=report_forever, args=(cluster, node, grant, i, points, registered), daemon=True).start()
+    signal.pause()
+
+
 @contextlib.contextmanager
 def reporters(cluster, node, grant, connections, points):
     """Runs the reporters in a separate process. They report with a low priority, because they represent other
     machines."""
-    registered = multiprocessing.Event()
-    child = os.fork()
-    if child == 0:
-        for i in range(connections):
-            threading.Thread(
-                target=report_forever, args=(cluster, node, grant, i, points, registered), daemon=True
-            ).start()
-        signal.pause()
+    processes = multiprocessing.get_context("spawn")
+    registered = processes.Event()
+    copies = (
+        SimpleNamespace(pki=cluster.pki),
+        SimpleNamespace(client_port=node.client_port),
+        SimpleNamespace(id=grant.id),
+    )
+    child = processes.Process(target=run_reporters, args=(*copies, connections, points, registered))
+    child.start()
     try:
         eventually(
             "the points are registered",
             lambda: min(map(node.metric, ("lapse_point_streams", "lapse_points"))) >= connections * points,
         )
-        for thread in os.listdir(f"/proc/{child}/task"):
+        for thread in os.listdir(f"/proc/{child.pid}/task"):
             os.setpriority(os.PRIO_PROCESS, int(thread), 19)
         registered.set()
         yield
     finally:
-        os.kill(child, signal.SIGKILL)
-        os.waitpid(child, 0)
+        child.kill()
+        child.join()
 
 
 class UnconfirmingPoint(Point):

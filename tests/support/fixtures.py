@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import subprocess
 from unittest import mock
 
 import pytest
@@ -43,6 +44,21 @@ def pytest_sessionstart(session):
 @pytest.fixture(scope="session", autouse=True)
 def prepared_process():
     harness.prepare_process()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def forbidden_forks():
+    """Fails a test that forks its own process. On Debian 13, grpcio's fork handler blocks while a channel is open.
+    Popen uses vfork, which runs no handler, unless it has one of the arguments below."""
+    start = subprocess.Popen.__init__
+
+    def start_without_fork(*args, **options):
+        assert not options.keys() & {"user", "group", "extra_groups", "preexec_fn"}, "use a prefix such as as_user()"
+        start(*args, **options)
+
+    fork = mock.patch.object(os, "fork", side_effect=AssertionError("start a new process instead of a fork"))
+    with fork, mock.patch.object(subprocess.Popen, "__init__", start_without_fork):
+        yield
 
 
 @pytest.fixture(scope="module", autouse=True)

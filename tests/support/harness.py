@@ -230,6 +230,14 @@ def free_ports(n):
     return ports
 
 
+def as_user(user=None, group=None):
+    """Returns the prefix that runs a command as this user, or nothing without a user. With a group, the command also
+    has no supplementary groups. Both are names or IDs. The arguments of Popen for this purpose would cause a fork."""
+    if user is None:
+        return []
+    return ["setpriv", f"--reuid={user}", *([] if group is None else [f"--regid={group}", "--clear-groups"])]
+
+
 def run(*args, check=True, input="", **kwargs):
     done = subprocess.run(
         [str(a) for a in args], input=input, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **kwargs
@@ -506,10 +514,10 @@ class Cluster:
             "PATH": f"{LAPSE.parent}:{os.environ['PATH']}",
         }
 
-    def lapse(self, user, *args, code=0, **kwargs):
+    def lapse(self, user, *args, code=0, place=(), **kwargs):
         """Runs `lapse` as this user against all nodes, and returns the completed process. The exit code must be `code`,
-        unless that is None."""
-        done = run(LAPSE, *args, check=False, env=self.environment(user), **kwargs)
+        unless that is None. `place` is a command prefix."""
+        done = run(*place, LAPSE, *args, check=False, env=self.environment(user), **kwargs)
         assert (
             code is None or done.returncode == code
         ), f"lapse {' '.join(map(str, args))} exited {done.returncode}, not {code}:\n{done.stdout}{done.stderr}"

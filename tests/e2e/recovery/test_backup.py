@@ -1,7 +1,6 @@
 """Tests the backup part of guarantee G10: `lapse cluster backup` under load, and its behaviour when it fails."""
 
 import os
-import resource
 import signal
 import stat
 import subprocess
@@ -151,13 +150,10 @@ class Backup(unittest.TestCase):
         inspect(self.cluster.dir / "next.backup")
 
     def test_a_full_disk_leaves_no_file_and_reports_no_success(self):
-        def small_files():
-            signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
-            resource.setrlimit(resource.RLIMIT_FSIZE, (300_000, 300_000))
-
+        small_files = ["env", "--ignore-signal=XFSZ", "prlimit", "--fsize=300000"]
         node = self.cluster.nodes[2]
         known = node.metric(METRIC)
-        output = self.backup(self.cluster.dir / "full.backup", node=node, code=1, preexec_fn=small_files)
+        output = self.backup(self.cluster.dir / "full.backup", node=node, code=1, place=small_files)
         self.assertIn("cannot write", output)
         self.assertEqual(list(self.cluster.dir.glob("full.backup*")), [])
         self.assertEqual(node.metric(METRIC), known)

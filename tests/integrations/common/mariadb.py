@@ -42,6 +42,7 @@ class Mariadb:
 
     def _make_data(self, directory):
         harness.run(
+            *harness.as_user(**self.user),
             "mariadb-install-db",
             "--no-defaults",
             f"--datadir={directory}",
@@ -50,19 +51,24 @@ class Mariadb:
             "--skip-test-db",
             *SETTINGS[1:3],
             cwd=self.dir,
-            **self.user,
         )
 
     def __enter__(self):
         try:
             with open(self.log_path, "ab") as log:
                 self.process = subprocess.Popen(
-                    ["/usr/sbin/mariadbd", "--no-defaults", *self.places, f"--socket={self.socket}", *self.settings],
+                    [
+                        *harness.as_user(**self.user),
+                        "/usr/sbin/mariadbd",
+                        "--no-defaults",
+                        *self.places,
+                        f"--socket={self.socket}",
+                        *self.settings,
+                    ],
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,
                     cwd=self.dir,
-                    **self.user,
                 )
             harness.eventually("MariaDB responds", self._responds)
             return self

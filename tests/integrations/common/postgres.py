@@ -43,11 +43,11 @@ def major_version():
 
 
 def unprivileged(name="nobody"):
-    """Returns the subprocess.Popen arguments that select the user who runs the servers."""
+    """Returns the arguments of `harness.as_user` that select the user who runs the servers."""
     if os.getuid() != 0:
         return {}
     user = pwd.getpwnam(name)
-    return {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []}
+    return {"user": user.pw_uid, "group": user.pw_gid}
 
 
 def private_directory(prefix, user):
@@ -176,7 +176,7 @@ class Postgres:
         )
 
     def _run(self, program, *args):
-        return harness.run(self.programs / program, *args, cwd=self.dir, **unprivileged())
+        return harness.run(*harness.as_user(**unprivileged()), self.programs / program, *args, cwd=self.dir)
 
     # --- server -------------------------------------------------------------------------------------------------------
 
@@ -214,12 +214,11 @@ class Postgres:
         assert self.process is None
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
-                [self.programs / "postgres", "-D", self.data],
+                [*harness.as_user(**unprivileged()), self.programs / "postgres", "-D", self.data],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 cwd=self.dir,
-                **unprivileged(),
             )
         harness.eventually("PostgreSQL responds", self._responds)
         return self

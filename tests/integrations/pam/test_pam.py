@@ -24,7 +24,7 @@ import grpc
 import pytest
 
 from tests.support import documents, harness
-from tests.support.harness import BUILD, LAPSE, Cluster, eventually, free_ports
+from tests.support.harness import BUILD, LAPSE, Cluster, as_user, eventually, free_ports
 from tests.integrations.common.mariadb import Mariadb, is_installed
 from tests.integrations.probe.prober import FAULT, RIGHT, Prober
 from tests.support.steady import steady_requests
@@ -344,10 +344,7 @@ Defaults:sys pam_service=lapse-test-account
 
     def sudo(self, *command, user=USER):
         done = subprocess.run(
-            ["sudo", "-n", *command],
-            user=user,
-            group="nogroup",
-            extra_groups=[],
+            [*as_user(user, "nogroup"), "sudo", "-n", *command],
             cwd="/",
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -358,17 +355,14 @@ Defaults:sys pam_service=lapse-test-account
         return done.returncode, done.stdout
 
     def sudo_session(self, name, user=USER, target="root"):
-        return Session(
-            self, name, "sudo", "-n", "-u", target, "sh", "-c", user=user, group="nogroup", extra_groups=[], cwd="/"
-        )
+        return Session(self, name, *as_user(user, "nogroup"), "sudo", "-n", "-u", target, "sh", "-c", cwd="/")
 
     @contextlib.contextmanager
     def bystander(self):
         """A second user has a session and steady logins on the same resource, and is revoked after the block."""
         grant = self.grant(BYSTANDER, "host/web1", "sudo")
-        user = {"user": BYSTANDER, "group": "nogroup", "extra_groups": [], "cwd": "/"}
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
-        with subprocess.Popen(["sudo", "-n", "cat"], **user, **pipes) as session:
+        with subprocess.Popen([*as_user(BYSTANDER, "nogroup"), "sudo", "-n", "cat"], cwd="/", **pipes) as session:
 
             def work():
                 session.stdin.write(b".")
@@ -592,10 +586,7 @@ Defaults:sys pam_service=lapse-test-account
         def lead_to_root():
             for name, command in ways.items():
                 done = subprocess.run(
-                    command,
-                    user="bin",
-                    group="nogroup",
-                    extra_groups=[],
+                    [*as_user("bin", "nogroup"), *command],
                     cwd="/",
                     stdin=subprocess.DEVNULL,
                     capture_output=True,
@@ -706,10 +697,7 @@ Defaults:sys pam_service=lapse-test-account
         grant = self.grant(USER, "host/web1", "sudo")
         ready, writer = os.pipe()
         process = subprocess.Popen(
-            ["sudo", "-n", "sh", "-c", "echo; exec sleep 1000"],
-            user=USER,
-            group="nogroup",
-            extra_groups=[],
+            [*as_user(USER, "nogroup"), "sudo", "-n", "sh", "-c", "echo; exec sleep 1000"],
             cwd="/",
             stdin=subprocess.DEVNULL,
             stdout=writer,
@@ -879,7 +867,7 @@ Defaults:sys pam_service=lapse-test-account
     @with_bystander
     def test_other_processes_are_not_terminated(self):
         grant = self.grant(USER, "host/web1", "sudo")
-        bystander = subprocess.Popen(["sleep", "1000"], user=USER)
+        bystander = subprocess.Popen([*as_user(USER), "sleep", "1000"])
         self.addCleanup(bystander.wait)
         self.addCleanup(bystander.kill)
         self.grant("games", "host/runs-on", "sudo")
@@ -904,10 +892,7 @@ Defaults:sys pam_service=lapse-test-account
         marker.chmod(0o666)
         hopper = shlex.join([sys.executable, "-c", HOPPER, str(marker)])
         process = subprocess.Popen(
-            ["sudo", "-n", "-u", "daemon", "sh", "-c", f"{hopper} & exec sleep 1000"],
-            user=USER,
-            group="nogroup",
-            extra_groups=[],
+            [*as_user(USER, "nogroup"), "sudo", "-n", "-u", "daemon", "sh", "-c", f"{hopper} & exec sleep 1000"],
             cwd="/",
             stdin=subprocess.DEVNULL,
         )
@@ -928,10 +913,7 @@ Defaults:sys pam_service=lapse-test-account
             self.addCleanup(self.kill_all, marker)
             spawner = f"trap '' HUP TERM; for i in $(seq 100); do sh -c 'sleep 1000; :' {marker} & done; wait"
             process = subprocess.Popen(
-                ["sudo", "-n", "-u", "daemon", "sh", "-c", spawner],
-                user=USER,
-                group="nogroup",
-                extra_groups=[],
+                [*as_user(USER, "nogroup"), "sudo", "-n", "-u", "daemon", "sh", "-c", spawner],
                 cwd="/",
                 stdin=subprocess.DEVNULL,
             )
@@ -1058,6 +1040,7 @@ time.sleep(1000)
             inner = Session(
                 self,
                 "inner",
+                *as_user(USER, "nogroup"),
                 "sudo",
                 "-n",
                 "-u",
@@ -1066,9 +1049,6 @@ time.sleep(1000)
                 "-n",
                 "sh",
                 "-c",
-                user=USER,
-                group="nogroup",
-                extra_groups=[],
                 cwd="/",
             )
             self.assertEqual((self.revoke(grant).failed, session.alive(), inner.alive()), (0, [], []))
@@ -1127,10 +1107,7 @@ if {closes}:
         self.addCleanup(harness.run, *tmux, "kill-server", check=False)
         start_job = [*tmux, "new-session", "-d", "-P", "-F", "#{pane_pid}", "sleep", "1000"]
         owner = subprocess.Popen(
-            ["sudo", "-n", "sh", "-c", f"{shlex.join(start_job)}; exec sleep 1000"],
-            user=USER,
-            group="nogroup",
-            extra_groups=[],
+            [*as_user(USER, "nogroup"), "sudo", "-n", "sh", "-c", f"{shlex.join(start_job)}; exec sleep 1000"],
             cwd="/",
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -1396,7 +1373,7 @@ UseDNS no
 
     # --- lapse probe --------------------------------------------------------------------------------------------------
 
-    def probed(self, identity, target, **how):
+    def probed(self, identity, target):
         """Probes the target once as `identity`, which is also the Unix user name. Returns the exit code and the
         output."""
         prober = Prober(
@@ -1404,8 +1381,8 @@ UseDNS no
         )
         self.addCleanup(self.cluster.lapse, "operator", "policy", "remove", "probe", "--last", code=None)
         self.cluster.pki.dir.chmod(0o755)
-        shutil.chown(self.cluster.pki.dir / f"{identity}.key", how.get("user"), how.get("group", "root"))
-        return prober.once(**how)
+        shutil.chown(self.cluster.pki.dir / f"{identity}.key", identity)
+        return prober.once([] if identity == "root" else as_user(identity, "nogroup"), cwd="/")
 
     def test_a_service_of_pam_that_omits_the_module_is_found_by_a_prober(self):
         service = pathlib.Path("/etc/pam.d/sshd")
@@ -1426,11 +1403,10 @@ UseDNS no
         self.addCleanup(other.unlink, missing_ok=True)
         other.write_text(other.with_name("lapse-test-sudo").read_text())
         sudo = {"kind": "sudo", "resource": "host/web1", "action": "sudo", "bypass.login-shell": "-i"}
-        as_user = {"user": USER, "group": "nogroup", "extra_groups": [], "cwd": "/"}
-        code, output = self.probed(USER, sudo, **as_user)
+        code, output = self.probed(USER, sudo)
         self.assertEqual(code, RIGHT, output)
         other.write_text("".join(f"{kind} required pam_permit.so\n" for kind in ("auth", "account", "session")))
-        code, output = self.probed(USER, sudo, **as_user)
+        code, output = self.probed(USER, sudo)
         self.assertEqual((code, "FAULT: login-shell is accessible without a grant" in output), (FAULT, True), output)
 
     # --- The socket ---------------------------------------------------------------------------------------------------
@@ -1441,7 +1417,7 @@ UseDNS no
             "import socket,sys; s=socket.socket(socket.AF_UNIX,socket.SOCK_SEQPACKET); "
             "sys.exit(s.connect_ex(sys.argv[1])!=0)"
         )
-        done = subprocess.run([sys.executable, "-c", code, str(self.agent.socket)], user=USER, cwd="/")
+        done = subprocess.run([*as_user(USER), sys.executable, "-c", code, str(self.agent.socket)], cwd="/")
         self.assertNotEqual(done.returncode, 0)
         # The agent rejects other users even if the file mode allows them to connect.
         self.agent.socket.chmod(0o666)
@@ -1450,7 +1426,10 @@ UseDNS no
             "print(s.recv(4096).decode())"
         )
         done = subprocess.run(
-            [sys.executable, "-c", code, str(self.agent.socket)], user=USER, cwd="/", stdout=subprocess.PIPE, text=True
+            [*as_user(USER), sys.executable, "-c", code, str(self.agent.socket)],
+            cwd="/",
+            stdout=subprocess.PIPE,
+            text=True,
         )
         self.agent.socket.chmod(0o600)
         self.assertEqual(json.loads(done.stdout)["error"], "PERMISSION_DENIED")

@@ -71,9 +71,9 @@ interval-s = {interval_s}
         )
         super().__init__(name, cluster.dir, LAPSE, "probe", "--config", self.path)
 
-    def once(self, **how):
-        """Runs one round, and returns the exit code and the output."""
-        done = harness.run(LAPSE, "probe", "--config", self.path, "--once", check=False, **how)
+    def once(self, place=(), **how):
+        """Runs one round, and returns the exit code and the output. `place` is a command prefix."""
+        done = harness.run(*place, LAPSE, "probe", "--config", self.path, "--once", check=False, **how)
         return done.returncode, done.stdout + done.stderr
 
     def metric(self, name, target):

@@ -13,7 +13,16 @@ import pytest
 
 from tests.integrations.provisioner.mariadb_case import OnMariadb
 from tests.integrations.proxy.database_proxy import RESOURCE, ProxyCase
-from tests.support.harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, postgres_programs, rounds
+from tests.support.harness import (
+    LAPSE,
+    LONG_LEASES,
+    Cluster,
+    as_user,
+    eventually,
+    free_ports,
+    postgres_programs,
+    rounds,
+)
 from tests.integrations.common.mariadb import is_installed
 from tests.integrations.common.postgres import TRUST, Postgres, private_directory, unprivileged
 from tests.integrations.probe.prober import FAULT, NOT_KNOWN, RIGHT, Prober
@@ -188,10 +197,9 @@ class BehindAPooler(ProbeAssertions, unittest.TestCase):
             f"listen_port = 5432\nauth_type = trust\nauth_file = {directory}/users\npool_mode = transaction\n"
         )
         process = subprocess.Popen(
-            ["pgbouncer", "-q", directory / "conf"],
+            [*as_user(**unprivileged()), "pgbouncer", "-q", directory / "conf"],
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
-            **unprivileged(),
         )
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)

@@ -14,7 +14,7 @@ import unittest
 import pytest
 
 from tests.integrations.proxy.database_proxy import RESOURCE, Proxy, ProxyCase
-from tests.support.harness import LAPSE, eventually, principal
+from tests.support.harness import LAPSE, as_user, eventually, principal
 from tests.integrations.common.postgres import TRUST, Postgres, Session, Standby, private_directory, unprivileged
 from tests.integrations.probe.prober import NOT_KNOWN, Prober
 
@@ -65,12 +65,11 @@ class ProofTest(ProxyCase):
             "".join(f'"{user}" ""\n' for user in ("lapse_proxy", "orders_read", "orders_write"))
         )
         process = subprocess.Popen(
-            [*command, directory / "conf"],
+            [*as_user(**unprivileged()), *command, directory / "conf"],
             cwd=directory,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
-            **unprivileged(),
         )
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
