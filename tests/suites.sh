@@ -57,6 +57,7 @@ suite containers --all   'root build'  'The images, Compose and the quickstart u
 suite kubernetes --all   'root build'  'The Helm chart on Kubernetes, whose programs must be in PATH' tests/kubernetes/run.sh
 suite site       --all   'build'       'The documentation site builds and its links resolve' scripts/site
 suite archive    --all   'root build'  'The relocatable archive on Debian 13 and with only BusyBox' tests/archive/run.sh
+suite debian13   --all   'root'        'The README, the cluster tests and the packages on Debian 13' tests/debian13/run.sh
 suite restarts   --all   'root build'  'Which failed starts systemd retries, and a plan under systemd' tests/machines/test_restarts.sh
 suite packages   --all   'root debs'   'Packages, apt repository and tutorial on a fresh machine' tests/machines/test_packages.sh
 suite shells     --all   'root debs'   'ssh and sudo with pam_lapse under systemd' tests/machines/test_shells.sh

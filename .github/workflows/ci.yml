@@ -15,9 +15,14 @@ jobs:
       fail-fast: false
       matrix:
         job: ${{ fromJSON(github.event_name == 'schedule' && '["nightly"]' || '["core", "sanitizers", "integrations"]') }}
+        debian: [12, 13]
+        exclude:
+          - {job: sanitizers, debian: 13}
+          - {job: integrations, debian: 13}
+          - {job: nightly, debian: 13}
     runs-on: ubuntu-24.04
     container:
-      image: debian:12
+      image: debian:${{ matrix.debian }}
       # The fault tests create namespaces and mounts. An init process must reap the processes that the tests orphan.
       options: --privileged --init
     steps:
@@ -36,7 +41,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: always()
         with:
-          name: logs-${{ matrix.job }}
+          name: logs-${{ matrix.job }}-debian${{ matrix.debian }}
           path: logs.tar.gz
   package:
     if: github.ref_type == 'tag'

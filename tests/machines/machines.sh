@@ -20,6 +20,7 @@
 . "$root/tests/support/logs.sh"
 
 machines_cache=/var/tmp/lapse-machines
+machines_release=bookworm # The Debian release of the machines of machines_begin. The packages must be built for it.
 # The packages that a document may install. They are downloaded in advance, because the machines cannot reach Debian's mirror.
 machine_packages=(curl faketime nginx-light postgresql postgresql-client sudo)
 machine_upgrades=() # Packages that are installed later. Their dependencies are also downloaded.
@@ -46,7 +47,7 @@ machines_begin_debian13() {
 machines_begin_build() {
   local debian layer library
   machines_prepare
-  debian=$(machines_layer "$(declare -f machines_make_debian)") layer=$work/build
+  debian=$(machines_layer bookworm "$(declare -f machines_make_debian)") layer=$work/build
   { flock 9; [ -d "$debian" ] || machines_make_debian "$debian" bookworm; } 9>"$machines_cache/lock"
   install -Dt "$layer/usr/sbin" "$1/node/lapsed"
   install -Dt "$layer/usr/bin" "$1"/client/lapse{,-agent} "$(command -v openssl)" "${@:2}"
@@ -79,11 +80,11 @@ machines_prepare() {
 machines_image() {
   local needs debian more
   needs=$(for deb in "$work"/packages/*.deb "${machine_upgrades[@]}"; do dpkg-deb -f "$deb" Depends; done | tr ',' '\n' | grep -v lapse | sort -u | paste -sd ,)
-  debian=$(machines_layer "$(declare -f machines_make_debian)")
+  debian=$(machines_layer "$machines_release" "$(declare -f machines_make_debian)")
   more=$(machines_layer "$debian" "$1" "$needs" "${machine_packages[@]}" "$(declare -f machines_add_packages)")
   exec {lock}>"$machines_cache/lock"
   flock "$lock"
-  [ -d "$debian" ] || machines_make_debian "$debian" bookworm
+  [ -d "$debian" ] || machines_make_debian "$debian" "$machines_release"
   [ -d "$more" ] || machines_add_packages "$debian" "$more" "$1" "$needs"
   exec {lock}>&-
   image=$more:$debian
@@ -114,7 +115,8 @@ machines_add_packages() {
   say "adding the packages that Lapse needs"
   mkdir -p "$disk" "$work/image/changes" "$work/image/overlay"
   mount -t overlay lapse-machine -o "lowerdir=$debian,upperdir=$work/image/changes,workdir=$work/image/overlay" "$disk"
-  printed_commands "$root/docs/getting-started/install.md" | grep backports.list | chroot "$disk" bash
+  [ "$machines_release" != bookworm ] ||
+    printed_commands "$root/docs/getting-started/install.md" | grep backports.list | chroot "$disk" bash
   DEBIAN_FRONTEND=noninteractive chroot "$disk" bash -euc '
     apt-get update
     [ "$1" = fresh ] || apt-get satisfy --yes "$2"
