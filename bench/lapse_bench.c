@@ -255,7 +255,7 @@ static const struct cli_flag other_flags[] = {
         .name = "system",
         .value = "NAME",
         .kind = CLI_TEXT,
-        .help = "lapse, etcd, redis or nats",
+        .help = "lapse, etcd or nats",
         .fallback = "lapse",
     },
     {.name = "tuning", .value = "NAME", .kind = CLI_TEXT, .help = "a configuration of the system; see --list"},
@@ -528,8 +528,7 @@ static int check_system(const struct command_line *line)
     const char *name = line->scenario->name;
     if ((needs & NEEDS_LAPSE) != 0 && kind != system_kinds[0])
         return usage_error("the scenario %s applies only to Lapse", name);
-    if (((needs & NEEDS_EXPIRY) != 0 && (kind->can & SYSTEM_CAN_EXPIRE) == 0) ||
-        ((needs & NEEDS_FAIL_OVER) != 0 && (kind->can & SYSTEM_CAN_FAIL_OVER) == 0))
+    if ((needs & NEEDS_EXPIRY) != 0 && !kind->can_expire)
         return usage_error("%s does not support the scenario %s", kind->name, name);
     if ((needs & NEEDS_THREE_NODES) != 0 && options->nodes < 3)
         return usage_error("%s requires at least 3 nodes", name);

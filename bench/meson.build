@@ -103,7 +103,6 @@ else
   database_sources = files('scenarios/database_missing.c')
 endif
 
-# If a peer's C library is not installed, lapse-bench still lists that peer, as not installed.
 peer_sources = files(
   'peers/etcd/etcd.c',
   'peers/etcd/etcd_clients.c',
@@ -117,19 +116,7 @@ peer_sources = files(
   'peers/peer_link_watchers.c',
   'peers/peer_link_writer.c',
   'peers/peer_pending.c',
-  'peers/redis/redis_push.c',
 )
-hiredis_dep = dependency('hiredis', required: false)
-if hiredis_dep.found()
-  peer_sources += files(
-    'peers/redis/redis.c',
-    'peers/redis/redis_watcher.c',
-    'peers/redis/redis_writer.c',
-  )
-  bench_deps += hiredis_dep
-else
-  peer_sources += files('peers/redis/redis_missing.c')
-endif
 
 bench_lib = static_library('lapse-bench',
   'systems.c',

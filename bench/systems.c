@@ -4,7 +4,7 @@
 #include "bench/lapse/cluster.h"
 #include "bench/peers/kinds.h"
 
-const struct system_kind *const system_kinds[] = {&kind_lapse, &kind_etcd, &kind_redis, &kind_nats, NULL};
+const struct system_kind *const system_kinds[] = {&kind_lapse, &kind_etcd, &kind_nats, NULL};
 
 const struct system_kind *system_find(const char *name)
 {

@@ -41,7 +41,7 @@ packages=("${core_build_packages[@]}" libhttp-parser-dev libmariadb-dev libpam0g
 # The packages that scripts/build-libraft needs.
 libraft_packages=(autoconf automake ca-certificates libtool make)
 # The packages that the tests of the core need. install_quietly prevents the servers in these packages from starting.
-core_test_packages=(abigail-tools nftables nginx haproxy caddy sudo openssh-client etcd-server redis-server libhiredis-dev faketime
+core_test_packages=(abigail-tools nftables nginx haproxy caddy sudo openssh-client etcd-server faketime
   black clang-format-19 pyflakes3
   golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
   golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc
@@ -55,8 +55,8 @@ if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test_packages+=(pos
 if grep -qsx VERSION_CODENAME=trixie /etc/os-release; then test_packages+=(postgresql-17-repack); fi
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
-# The packages that only lapse-bench needs: the peer systems. Without hiredis, lapse-bench is built without Redis support.
-bench_packages=(nginx postgresql pgbouncer etcd-server redis-server libhiredis-dev nats-server)
+# The packages that only lapse-bench needs: the peer systems.
+bench_packages=(nginx postgresql pgbouncer etcd-server nats-server)
 
 die() {
   printf '%s: %s\n' "$(basename "$0")" "$*" >&2

@@ -1,4 +1,4 @@
-/* A system under test: a cluster of one kind (Lapse, etcd, Redis, NATS), as scenarios see it. Every scenario
+/* A system under test: a cluster of one kind (Lapse, etcd, NATS), as scenarios see it. Every scenario
  * runs the same code on all kinds.
  *
  * - An *item* is a numbered record whose end must reach other clients: a grant that is revoked or expires, or a key
@@ -24,11 +24,6 @@
 #include "bench/harness/process.h"
 
 #define SYSTEM_NODES_MAX 7
-
-enum system_can {
-    SYSTEM_CAN_EXPIRE = 1,   /* Items (grants or keys) can have their own deadline. */
-    SYSTEM_CAN_FAIL_OVER = 2 /* Writes resume automatically after the leader dies. */
-};
 
 struct relay;
 struct system_kind;
@@ -89,11 +84,11 @@ struct system_kind {
     const char *name;           /* As in --system, for example "etcd". */
     const char *package;        /* The package to install if the system is missing, for example "etcd-server". */
     const char *const *tunings; /* Names of the configuration variants, terminated by NULL. The first is "default". */
-    unsigned can;               /* Bits of enum system_can. */
+    bool can_expire;            /* Items (grants or keys) can have their own deadline. */
     int64_t ttl_ms_min;         /* The shortest supported TTL; 0 if there is no minimum. */
     int64_t ttl_ms_step;        /* A TTL must be a multiple of this value; 0 if any TTL is allowed. */
 
-    /* Returns true if the system's programs and libraries are installed. */
+    /* Returns true if the system's programs are installed. */
     bool (*is_installed)(void);
     /* Starts nodes and returns when writes work. Nodes are numbered from 1. */
     lapse_result (*start)(const struct system_options *options, struct system **system, struct lapse_error *error);
@@ -136,8 +131,7 @@ struct system_kind {
     void (*watchers_close)(struct system_watcher *watchers);
 };
 
-/* All systems that can be measured, terminated by NULL, with Lapse first. A system whose client library was missing at
- * build time is included, but its is_installed returns false. */
+/* All systems that can be measured, terminated by NULL, with Lapse first. */
 extern const struct system_kind *const system_kinds[];
 const struct system_kind *system_find(const char *name);
 

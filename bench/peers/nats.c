@@ -279,7 +279,6 @@ const struct system_kind kind_nats = {
     .name = "nats",
     .package = "nats-server",
     .tunings = tunings,
-    .can = SYSTEM_CAN_FAIL_OVER,
     .is_installed = is_installed,
     .start = start_cluster,
     .stop = peer_stop,

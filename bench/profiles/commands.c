@@ -222,8 +222,6 @@ static void measure_installed_peers(struct run *run)
     run->bench->options.program = NULL;
     run->bench->options.flags = NULL;
     for (const struct system_kind *const *kind = system_kinds + 1; *kind != NULL; kind++) {
-        if (((*kind)->can & SYSTEM_CAN_FAIL_OVER) == 0)
-            continue;
         if ((*kind)->is_installed())
             measure_peer(run, *kind, NULL);
         else
@@ -353,7 +351,7 @@ const struct scenario command_report = {
              "--system --tuning --program --library --client --node-flag --keep",
     .endpoint_flags = "--credentials --metrics --rate --duration --preload --points --lease --target-p50 --target-p99 "
                       "--target-denials --target-terminations --html --json --brief --library",
-    .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
+    .needs = NEEDS_THREE_NODES,
     .is_command = true,
     .check = validate_settings,
     .run = run_report,

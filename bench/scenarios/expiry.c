@@ -32,7 +32,7 @@
 #define SINGLE_TTL_MS 300
 #define FAR_MS 3600000
 #define TIMEOUT_MS 60000
-/* How long to wait for an expiry event. Redis may expire a key a minute late if it has many other keys with a TTL. */
+/* How long to wait for an expiry event. */
 #define EVENT_TIMEOUT_MS 120000
 #define WINDOW_NS 1000000000LL
 /* Maximum duration of the background writes during a burst of expiries. */

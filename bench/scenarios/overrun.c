@@ -223,7 +223,7 @@ const struct scenario scenario_overrun = {
     .name = "overrun",
     .summary = "how long a grant or key outlives its deadline if the leader is killed just before the deadline",
     .flags = "--items --rounds",
-    .needs = NEEDS_EXPIRY | NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
+    .needs = NEEDS_EXPIRY | NEEDS_THREE_NODES,
     .check = validate_settings,
     .run = run_overrun,
 };

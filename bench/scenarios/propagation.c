@@ -351,7 +351,7 @@ lapse_result propagation_open(struct bench *bench, const struct propagation_opti
     for (uint32_t i = 0; i < propagation->n; i++)
         propagation->items[i].propagation = propagation;
     propagation->gate = bench_gate_new();
-    propagation->others = bench->system->nodes[0].pid == 0 && (kind->can & SYSTEM_CAN_FAIL_OVER) != 0;
+    propagation->others = bench->system->nodes[0].pid == 0;
     lapse_result result = propagation->others ? others_open(propagation, error)
                                               : kind->writer_open(bench->system, bench->writers, options->node,
                                                                   &propagation->writer, error);

@@ -94,7 +94,7 @@ const struct scenario scenario_restart = {
     .name = "restart",
     .summary = "time until a killed node with many grants or keys serves again and has caught up",
     .flags = "--items --rounds --writes",
-    .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
+    .needs = NEEDS_THREE_NODES,
     .check = validate_settings,
     .run = run_restart,
 };

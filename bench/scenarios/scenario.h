@@ -46,13 +46,7 @@ struct bench {
     struct bench_report *report; /* Keeps the results so far if a scenario fails. */
 };
 
-enum scenario_needs {
-    NEEDS_NO_SYSTEM = 1,
-    NEEDS_LAPSE = 2,
-    NEEDS_EXPIRY = 4,
-    NEEDS_FAIL_OVER = 8,
-    NEEDS_THREE_NODES = 16
-};
+enum scenario_needs { NEEDS_NO_SYSTEM = 1, NEEDS_LAPSE = 2, NEEDS_EXPIRY = 4, NEEDS_THREE_NODES = 8 };
 
 struct scenario {
     const char *name;

@@ -4,7 +4,6 @@
 #include "bench/peers/etcd/etcd_messages.h"
 #include "bench/peers/kinds.h"
 #include "bench/peers/peer.h"
-#include "bench/peers/redis/redis_push.h"
 #include "tests/unit/unit.h"
 
 #define BYTES(...) slice_of((const uint8_t[]){__VA_ARGS__}, sizeof((const uint8_t[]){__VA_ARGS__}))
@@ -215,47 +214,4 @@ Test(etcd_messages, a_refused_watch_is_canceled_and_not_created)
     expect_eq(heard.created, 0);
     expect_eq(heard.canceled, 1);
     expect_str_eq(heard.reason, "no");
-}
-
-/* --- Redis -------------------------------------------------------------------------------------------------------- */
-
-static const char pushes[] =
-    "*3\r\n$9\r\nsubscribe\r\n$3\r\ndel\r\n:12\r\n*3\r\n$7\r\nmessage\r\n$3\r\ndel\r\n$5\r\nitems\r\n";
-
-Test(redis_push, pushes_are_parsed_one_by_one)
-{
-    struct redis_push push;
-    struct slice bytes = slice_str(pushes);
-    size_t len = redis_push_take(bytes, &push);
-    expect_eq(push.kind, REDIS_PUSH_SUBSCRIBED);
-    bytes = slice_of(bytes.data + len, bytes.len - len);
-    expect_eq(redis_push_take(bytes, &push), bytes.len);
-    expect_eq(push.kind, REDIS_PUSH_MESSAGE);
-    expect(slice_equal(push.key, slice_str("items")));
-}
-
-Test(redis_push, waits_for_an_incomplete_push)
-{
-    struct redis_push push;
-    size_t first = redis_push_take(slice_str(pushes), &push);
-    for (size_t len = 0; len < first; len++)
-        expect_eq(redis_push_take(slice_of(pushes, len), &push), 0, "%zu bytes", len);
-    for (size_t len = 0; len < sizeof pushes - 1 - first; len++)
-        expect_eq(redis_push_take(slice_of(pushes + first, len), &push), 0, "%zu bytes", len);
-}
-
-Test(redis_push, malformed_pushes_are_rejected)
-{
-    static const char *const strings[] = {"-ERR no\r\n",
-                                          "+OK\r\n",
-                                          "*2\r\n$7\r\nmessage\r\n$3\r\ndel\r\n",
-                                          "*3\r\n$4\r\npong\r\n$0\r\n\r\n$0\r\n\r\n",
-                                          "*3\r\n$99999999\r\n",
-                                          "*3\r\n$65537\r\n",
-                                          "*3\r\n$7\r\nmessageX\n$3\r\n",
-                                          "*x\r\n",
-                                          "*3\r\n$-1\r\n"};
-    struct redis_push push;
-    for (size_t i = 0; i < sizeof strings / sizeof strings[0]; i++)
-        expect_eq(redis_push_take(slice_str(strings[i]), &push), REDIS_PUSH_MALFORMED, "%s", strings[i]);
 }
