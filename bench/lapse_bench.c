@@ -28,10 +28,8 @@
 /* The open sessions of `report` need two descriptors each. */
 #define DESCRIPTORS_REPORT 3500u
 
-static const struct scenario *const scenarios[] = {&scenario_revocation, &scenario_fanout,     &scenario_expiry,
-                                                   &scenario_overrun,    &scenario_throughput, &scenario_memory,
-                                                   &scenario_restart,    &scenario_check,      &scenario_agent,
-                                                   &scenario_database,   &scenario_points,     &scenario_floor};
+static const struct scenario *const scenarios[] = {&scenario_revocation, &scenario_throughput, &scenario_expiry,
+                                                   &scenario_points,     &scenario_memory,     &scenario_floor};
 static const struct scenario *const commands[] = {&command_report, &command_render, &command_setup, &command_teardown};
 
 struct command_line {
@@ -79,8 +77,7 @@ static const struct cli_flag scenario_flags[] = {
         .name = "connections",
         .value = "N",
         .kind = CLI_NUMBER,
-        .help = "the number of fan-out readers (scenario floor) or load connections (agent), or the maximum number of "
-                "connections (database)",
+        .help = "floor: the number of connections that read the fan-out",
         .min = 1,
         .max = 50000,
     },
@@ -663,7 +660,7 @@ int main(int argc, char **argv)
     for (int i = 0; i < argc; i++)
         cstr_append(line.command, COMMAND_SIZE, "%s%s", i == 0 ? "" : " ", i == 0 ? "lapse-bench" : argv[i]);
     line.bench.command = line.command;
-    if (line.bench.options.endpoints == NULL && line.scenario != &scenario_check && line.scenario != &command_render)
+    if (line.bench.options.endpoints == NULL && line.scenario != &command_render)
         report_warn_if_in_memory();
     bench_catch_signals();
     return run_command_line(&line);

@@ -1,13 +1,7 @@
-# Measures the store: memory per grant, commands per second, and pauses.
-store_bench = executable('store-bench', 'micro/store_bench.c', dependencies: [node_dep, threads_dep])
-executable('store-points-bench', 'micro/store_points_bench.c', dependencies: [store_dep])
+# Measures the size of grants in memory and in a snapshot.
+store_bench = executable('store-bench', 'micro/store_bench.c', dependencies: store_dep)
 # Measures the stores and leases of three nodes with the maximum number of simulated enforcement points.
 many_points_bench = executable('many-points-bench', 'micro/many_points_bench.c', dependencies: node_dep)
-# Measures an access check at an enforcement point (guard-bench --grants 100000).
-executable('guard-bench',
-  'micro/guard_bench.c',
-  'micro/guard_checks.c',
-  dependencies: client_dep)
 
 # The end-to-end benchmark: real nodes, real clients, Lapse and its peers (lapse-bench --help).
 bench_deps = [audit_dep, client_dep, cc.find_library('m'), jansson_dep, uv_dep, ssl_dep, nghttp2_dep, threads_dep]
@@ -58,25 +52,17 @@ lapse_sources = files(
   'lapse/subscriber.c',
 )
 scenario_sources = files(
-  'scenarios/agent.c',
-  'scenarios/check.c',
-  'scenarios/downloads.c',
   'scenarios/expiry.c',
-  'scenarios/fanout.c',
   'scenarios/floor.c',
   'scenarios/floor_fanout.c',
-  'scenarios/http_load.c',
   'scenarios/memory.c',
-  'scenarios/overrun.c',
   'scenarios/points.c',
   'scenarios/propagation.c',
-  'scenarios/restart.c',
   'scenarios/revocation.c',
   'scenarios/scenario.c',
   'scenarios/setup.c',
   'scenarios/steady.c',
   'scenarios/throughput.c',
-  'micro/guard_checks.c',
 )
 profile_sources = files(
   'profiles/commands.c',
@@ -87,21 +73,6 @@ profile_sources = files(
   'profiles/workload_lapse.c',
   'profiles/workload_peer.c',
 )
-
-# Without the proxy, lapse-bench still lists the scenario `database`, as not built.
-if features['proxy']
-  database_sources = files(
-    'databases/connections.c',
-    'databases/databases.c',
-    'databases/pgbench.c',
-    'databases/postgres.c',
-    'scenarios/database.c',
-    'scenarios/database_end.c',
-  )
-  bench_deps += pq_dep
-else
-  database_sources = files('scenarios/database_missing.c')
-endif
 
 peer_sources = files(
   'peers/etcd/etcd.c',
@@ -122,7 +93,7 @@ bench_lib = static_library('lapse-bench',
   'systems.c',
   'relay/relay.c',
   harness_sources, report_sources, lapse_sources,
-  peer_sources, database_sources, scenario_sources, profile_sources, dependencies: bench_deps)
+  peer_sources, scenario_sources, profile_sources, dependencies: bench_deps)
 bench_dep = declare_dependency(link_with: bench_lib, dependencies: bench_deps)
 lapse_bench = executable('lapse-bench', 'lapse_bench.c', dependencies: [bench_dep, jemalloc_dep], install: true)
 install_man('../docs/man/lapse-bench.1')

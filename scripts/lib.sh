@@ -56,7 +56,7 @@ if grep -qsx VERSION_CODENAME=trixie /etc/os-release; then test_packages+=(postg
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
 # The packages that only lapse-bench needs: the peer systems.
-bench_packages=(nginx postgresql pgbouncer etcd-server nats-server)
+bench_packages=(etcd-server nats-server)
 
 die() {
   printf '%s: %s\n' "$(basename "$0")" "$*" >&2

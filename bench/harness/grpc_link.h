@@ -8,9 +8,7 @@
  * It implements only the parts of HTTP/2 that a client of trusted servers needs, and uses libnghttp2 only to compress
  * headers. Calls that exceed the server's limits are queued.
  *
- * The benchmark does not use net/grpc, because the client's own cost is part of every result. In three paired runs of
- * `lapse-bench fanout --subscribers 1000 --writes 60` on a busy two-core machine, the reader needed 17 to 18 us of CPU
- * time for each delivery with this client, and 21 to 24 us with net/grpc over the same sockets.
+ * The benchmark does not use net/grpc, because the client's own cost is part of every result.
  *
  * All functions except the last group run on the loop's thread. Callbacks never run on the stack of a call into the
  * link. */

@@ -136,7 +136,7 @@ static lapse_result fail_exited(struct process *process, int status, struct laps
                       WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status), tail);
 }
 
-lapse_result process_wait(struct process *process, struct lapse_error *error)
+static lapse_result wait_for_exit(struct process *process, struct lapse_error *error)
 {
     int status = 0;
     while (waitpid(process->pid, &status, 0) < 0)
@@ -150,7 +150,7 @@ lapse_result process_wait(struct process *process, struct lapse_error *error)
 lapse_result process_run(struct process *process, char *const *args, struct lapse_error *error)
 {
     lapse_result result = process_start(process, args, NULL, NULL, error);
-    return lapse_is_ok(result) ? process_wait(process, error) : result;
+    return lapse_is_ok(result) ? wait_for_exit(process, error) : result;
 }
 
 lapse_result process_check(struct process *process, struct lapse_error *error)

@@ -26,9 +26,8 @@ lapse_result process_start(struct process *process, char *const *args, void (*pr
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds a program of Lapse: in `directory` of this build, next to this program, or as process_find does. */
 bool process_find_own(const char *directory, const char *program, char path[PROCESS_PATH_SIZE]);
-/* Waits until the process exits. Returns UNAVAILABLE, with the end of the log, unless its exit code is 0. */
-lapse_result process_wait(struct process *process, struct lapse_error *error) LAPSE_MUST_USE;
-/* Starts the process, and waits as process_wait does. */
+/* Starts the process and waits until it exits. Returns UNAVAILABLE, with the end of the log, unless its exit code
+ * is 0. */
 lapse_result process_run(struct process *process, char *const *args, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns UNAVAILABLE, with the end of the log, if the process has exited unexpectedly. */
 lapse_result process_check(struct process *process, struct lapse_error *error) LAPSE_MUST_USE;

@@ -51,7 +51,6 @@ struct system {
     uint32_t quiet_from;
     /* Counts of rate-limited calls, which only some systems report. The writers' loop owns them while it runs. */
     struct system_limited limited;
-    int64_t ready_ns; /* bench_now_ns at which the last restarted node accepted calls again; 0 if unknown. */
     /* How often a watcher has left its node because of its own timeout. */
     atomic_uint watcher_timeouts;
 };

@@ -6,7 +6,6 @@
 #include "base/bytes.h"
 #include "base/check.h"
 
-#define WATCHERS_MAX 64
 #define POLL_MS 2
 #define RECOUNT_INTERVAL_NS 1000000000LL
 
@@ -18,9 +17,10 @@ struct receipt_log {
 struct watcher_times {
     struct system *system;
     struct bench_loop *loop;
-    uint32_t per_node, n_items, n_watchers;
-    struct system_watcher *by_node[SYSTEM_NODES_MAX]; /* NULL for a node that is left out. */
-    struct receipt_log receipt_log[WATCHERS_MAX];     /* The watchers of node 1 come first. */
+    uint32_t n_items;
+    /* Both arrays have one element for each node. */
+    struct system_watcher *watchers[SYSTEM_NODES_MAX];
+    struct receipt_log receipt_log[SYSTEM_NODES_MAX];
     _Atomic uint64_t events;
 };
 
@@ -33,37 +33,20 @@ static void on_gone(void *arg, uint32_t item)
     receipt_log->times->events++;
 }
 
-lapse_result watcher_times_take_in(struct watcher_times *times, uint32_t node, struct lapse_error *error)
-{
-    struct system *system = times->system;
-    struct receipt_log *receipt_log = &times->receipt_log[(node - 1) * times->per_node];
-    CHECK(times->by_node[node - 1] == NULL);
-    return system->kind->watchers_open(system, times->loop, times->per_node, node, on_gone, receipt_log,
-                                       sizeof *receipt_log, &times->by_node[node - 1], error);
-}
-
-void watcher_times_leave_out(struct watcher_times *times, uint32_t node)
-{
-    if (times->by_node[node - 1] != NULL)
-        times->system->kind->watchers_close(times->by_node[node - 1]);
-    times->by_node[node - 1] = NULL;
-}
-
-lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
+lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t n_items,
                                 struct watcher_times **out, struct lapse_error *error)
 {
     struct watcher_times *times = mem_calloc(1, sizeof *times);
     lapse_result result = lapse_ok();
-    CHECK(system->n_nodes * per_node <= WATCHERS_MAX);
     times->system = system;
     times->loop = loop;
-    times->per_node = per_node;
     times->n_items = n_items;
-    times->n_watchers = system->n_nodes * per_node;
-    for (uint32_t i = 0; i < times->n_watchers; i++)
-        times->receipt_log[i] = (struct receipt_log){times, mem_calloc(n_items, sizeof(int64_t))};
-    for (uint32_t node = 1; node <= system->n_nodes && lapse_is_ok(result); node++)
-        result = watcher_times_take_in(times, node, error);
+    for (uint32_t i = 0; i < system->n_nodes && lapse_is_ok(result); i++) {
+        struct receipt_log *receipt_log = &times->receipt_log[i];
+        *receipt_log = (struct receipt_log){times, mem_calloc(n_items, sizeof(int64_t))};
+        result = system->kind->watchers_open(system, loop, 1, i + 1, on_gone, receipt_log, sizeof *receipt_log,
+                                             &times->watchers[i], error);
+    }
     if (lapse_is_ok(result))
         *out = times;
     else
@@ -75,10 +58,11 @@ void watcher_times_close(struct watcher_times *times)
 {
     if (times == NULL)
         return;
-    for (uint32_t node = 1; node <= times->system->n_nodes; node++)
-        watcher_times_leave_out(times, node);
-    for (uint32_t i = 0; i < times->n_watchers; i++)
+    for (uint32_t i = 0; i < times->system->n_nodes; i++) {
+        if (times->watchers[i] != NULL)
+            times->system->kind->watchers_close(times->watchers[i]);
         free(times->receipt_log[i].at_ns);
+    }
     free(times);
 }
 
@@ -90,19 +74,14 @@ struct missing_count {
     uint64_t events, missing;
 };
 
-static bool is_awaited(const struct watcher_times *times, uint32_t watcher)
-{
-    return times->by_node[watcher / times->per_node] != NULL;
-}
-
 static void count_missing(void *arg)
 {
     struct missing_count *count = arg;
     const struct watcher_times *times = count->times;
     count->missing = 0;
     count->events = times->events;
-    for (uint32_t i = 0; i < times->n_watchers; i++)
-        for (uint32_t item = count->first; is_awaited(times, i) && item < count->first + count->n; item++)
+    for (uint32_t i = 0; i < times->system->n_nodes; i++)
+        for (uint32_t item = count->first; item < count->first + count->n; item++)
             count->missing += times->receipt_log[i].at_ns[item] == 0;
 }
 
@@ -156,9 +135,9 @@ lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uin
 int64_t watcher_times_first_ns(const struct watcher_times *times, uint32_t item)
 {
     int64_t first_ns = 0;
-    for (uint32_t i = 0; i < times->n_watchers; i++) {
+    for (uint32_t i = 0; i < times->system->n_nodes; i++) {
         int64_t at_ns = times->receipt_log[i].at_ns[item];
-        if (is_awaited(times, i) && at_ns != 0 && (first_ns == 0 || at_ns < first_ns))
+        if (at_ns != 0 && (first_ns == 0 || at_ns < first_ns))
             first_ns = at_ns;
     }
     return first_ns;
@@ -167,11 +146,11 @@ int64_t watcher_times_first_ns(const struct watcher_times *times, uint32_t item)
 int64_t watcher_times_last_ns(const struct watcher_times *times, uint32_t item)
 {
     int64_t last_ns = 0;
-    for (uint32_t i = 0; i < times->n_watchers; i++) {
+    for (uint32_t i = 0; i < times->system->n_nodes; i++) {
         int64_t at_ns = times->receipt_log[i].at_ns[item];
-        if (is_awaited(times, i) && at_ns == 0)
+        if (at_ns == 0)
             return 0;
-        if (is_awaited(times, i) && at_ns > last_ns)
+        if (at_ns > last_ns)
             last_ns = at_ns;
     }
     return last_ns;

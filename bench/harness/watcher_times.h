@@ -1,6 +1,4 @@
-/* Records when each watcher received the end of each item. Each node has one or more watchers, on the watchers' loop.
- *
- * A node can be excluded when it dies and included again when it returns. Its records are kept. */
+/* Records when each watcher received the end of each item. Each node has one watcher, on the watchers' loop. */
 #ifndef LAPSE_BENCH_HARNESS_WATCHER_TIMES_H
 #define LAPSE_BENCH_HARNESS_WATCHER_TIMES_H
 
@@ -8,23 +6,17 @@
 
 struct watcher_times;
 
-/* Opens `per_node` watchers at every node, for items 0 to n_items - 1. n_nodes * per_node must be at most 64. */
-lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
+/* Opens a watcher at every node, for items 0 to n_items - 1. */
+lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t n_items,
                                 struct watcher_times **times, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void watcher_times_close(struct watcher_times *times);
 
-/* Closes the watchers of a node that may have died, and stops waiting for them. watcher_times_take_in() reopens
- * them. */
-void watcher_times_leave_out(struct watcher_times *times, uint32_t node);
-lapse_result watcher_times_take_in(struct watcher_times *times, uint32_t node,
-                                   struct lapse_error *error) LAPSE_MUST_USE;
-
-/* Waits until every awaited watcher has received all items [first, first + n). Stops early if no event arrives for
+/* Waits until every watcher has received all items [first, first + n). Stops early if no event arrives for
  * `timeout_ms`, or on a signal. Sets `*missing` to the number of missing (watcher, item) pairs. */
 lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uint32_t n, uint32_t timeout_ms,
                                 uint64_t *missing, struct lapse_error *error) LAPSE_MUST_USE;
-/* These functions return when the first and the last awaited watcher received the item's event. The first time is 0 if
+/* These functions return when the first and the last watcher received the item's event. The first time is 0 if
  * no watcher has received it, and the last time is 0 unless all have. Call them only for items that have been waited
  * for. */
 int64_t watcher_times_first_ns(const struct watcher_times *times, uint32_t item);

@@ -251,8 +251,6 @@ static lapse_result catch_up(struct cluster *cluster, struct lapse_client *clien
         bool responds = lapse_is_ok(status_of(client, &status));
         uint64_t applied = status.applied_index;
         lapse_cluster_status_free(&status);
-        if (responds && cluster->system.ready_ns == 0)
-            cluster->system.ready_ns = bench_now_ns();
         if (goal == 0 && lapse_is_ok(status_of(cluster->admin, &status)))
             goal = status.commit_index;
         lapse_cluster_status_free(&status);
@@ -277,7 +275,6 @@ static lapse_result restart_node(struct system *system, uint32_t node, struct la
 {
     struct cluster *cluster = cluster_of(system);
     struct lapse_client *client = NULL;
-    system->ready_ns = 0;
     lapse_result result = cluster_node_start(cluster, node, error);
     if (lapse_is_ok(result) && cluster->system.relay != NULL)
         result = reopen_relay(cluster, node, error);

@@ -220,14 +220,3 @@ uint64_t lapse_points_cpu_us(const struct lapse_points *points)
         cpu_us += points_host_cpu_us(points->hosts[i]);
     return cpu_us;
 }
-
-bool lapse_points_check(struct lapse_points *points, uint32_t i, uint32_t item)
-{
-    char subject[CLUSTER_TEXT_SIZE], resource[CLUSTER_TEXT_SIZE];
-    struct lapse_guard_query query = {.subject = subject, .resource = resource, .action = CLUSTER_ACTION};
-    struct lapse_guard_decision decision;
-    cluster_item_subject(item, subject);
-    cluster_item_resource(item, resource);
-    CHECK(i < points->n);
-    return lapse_guard_check(points->here[i].guard, &query, &decision);
-}

@@ -42,8 +42,4 @@ struct lapse_points_state lapse_points_read_counts(const struct lapse_points *po
 /* Returns the CPU time that this process and the child processes with points have used so far, in microseconds. */
 uint64_t lapse_points_cpu_us(const struct lapse_points *points);
 
-/* Returns whether guard `i`, which runs in this process, permits the access of the item's grant. It may run on any
- * thread, and takes at most a microsecond. */
-bool lapse_points_check(struct lapse_points *points, uint32_t i, uint32_t item);
-
 #endif

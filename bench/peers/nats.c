@@ -99,7 +99,6 @@ static lapse_result wait_for_node(struct peer *nats, uint32_t node, struct lapse
     lapse_result result = lapse_ok();
     while (lapse_is_ok(result) && !is_healthy(nats, node))
         result = peer_wait_more(nats, &wait, error);
-    nats->system.ready_ns = bench_now_ns();
     return result;
 }
 

@@ -52,7 +52,7 @@ static lapse_result prepare_round(struct workload *workload, uint32_t n, struct 
     if (lapse_is_ok(result))
         result = system_make_items(bench->system, bench->writers, first, w->n_items - first, 0, error);
     if (lapse_is_ok(result))
-        result = watcher_times_open(bench->system, bench->watchers, 1, w->n_items, &w->watchers, error);
+        result = watcher_times_open(bench->system, bench->watchers, w->n_items, &w->watchers, error);
     if (lapse_is_ok(result))
         result = bench->kind->leader(bench->system, &leader, error);
     if (lapse_is_ok(result))

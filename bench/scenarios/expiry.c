@@ -316,7 +316,7 @@ static lapse_result prepare_expiry(struct expiry *x, struct lapse_error *error)
         result = system_make_items(bench->system, bench->writers, 0, settings->preload, FAR_MS, error);
     x->next = settings->preload;
     if (lapse_is_ok(result))
-        result = watcher_times_open(bench->system, bench->watchers, 1, total, &x->times, error);
+        result = watcher_times_open(bench->system, bench->watchers, total, &x->times, error);
     if (lapse_is_ok(result))
         result = writer_pool_open(bench->system, bench->writers, &x->pool, error);
     return lapse_is_ok(result) ? writer_pool_open(bench->system, bench->writers, &x->others, error) : result;

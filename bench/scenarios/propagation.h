@@ -1,4 +1,4 @@
-/* Measures how the end of an item propagates, for the scenarios `revocation` and `fanout`. One writer ends items, and
+/* Measures how the end of an item propagates, for the scenarios `revocation` and `points`. One writer ends items, and
  * every watcher receives the events.
  *
  *   start --item_end--> acknowledged                    (writer's loop)

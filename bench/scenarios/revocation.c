@@ -15,6 +15,8 @@
 /* Maximum duration of the background writes, at the requested rate. */
 #define BACKGROUND_S_MAX 300u
 #define BACKGROUND_ITEMS_MAX 2000000u
+/* With fewer watchers, other allocations of the nodes dominate the memory per watcher. */
+#define MEMORY_WATCHERS_MIN 100u
 
 static lapse_result validate_settings(struct bench *bench, struct lapse_error *error)
 {
@@ -68,6 +70,24 @@ static lapse_result points_open(struct bench *bench, struct lapse_points **point
     return lapse_points_open(bench->system, &(struct lapse_points_options){.n = bench->system->n_nodes}, points, error);
 }
 
+/* Returns the resident memory of all nodes, or 0 for a running cluster. */
+static uint64_t sum_resident_bytes(const struct system *system)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < system->n_nodes; i++)
+        sum += process_resident(&system->nodes[i]);
+    return sum;
+}
+
+/* Reports the growth of the nodes' memory since `before`, divided by the number of watchers. */
+static void note_watcher_memory(struct bench *bench, uint64_t before)
+{
+    uint64_t after = sum_resident_bytes(bench->system);
+    if (bench->settings.subscribers >= MEMORY_WATCHERS_MIN && after > before)
+        report_value(bench->report, "connection_bytes", "resident memory of the nodes per watcher", "bytes",
+                     (double)(after - before) / bench->settings.subscribers);
+}
+
 static lapse_result measure_revocations(struct bench *bench, uint32_t leader, struct lapse_error *error)
 {
     const struct bench_settings *settings = &bench->settings;
@@ -77,8 +97,10 @@ static lapse_result measure_revocations(struct bench *bench, uint32_t leader, st
                                           settings->background};
     struct propagation *propagation = NULL;
     struct steady *steady = NULL;
-    uint64_t failed = 0;
+    uint64_t failed = 0, resident = sum_resident_bytes(bench->system);
     lapse_result result = propagation_open(bench, &options, &propagation, error);
+    if (lapse_is_ok(result))
+        note_watcher_memory(bench, resident);
     if (lapse_is_ok(result) && settings->background > 0)
         result = steady_start(bench->system, bench->writers, &others, &steady, error);
     if (lapse_is_ok(result)) {

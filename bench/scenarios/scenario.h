@@ -17,7 +17,7 @@ struct bench_targets {
 struct bench_settings {
     uint32_t nodes, subscribers, writes, warmup, rounds, items, in_flight, seconds, connections;
     uint32_t rate;       /* Operations per second, at even intervals; 0: sequentially. */
-    uint32_t background; /* For `revocation` and `fanout`: background writes per second. */
+    uint32_t background; /* For `revocation`: background writes per second. */
     uint32_t points;     /* Number of enforcement points. */
     uint32_t lease;      /* Lease of each enforcement point, in ms. */
     uint32_t preload;    /* --preload: number of other items, with distant deadlines. */
@@ -63,9 +63,8 @@ struct scenario {
     lapse_result (*run)(struct bench *bench, struct lapse_error *error);
 };
 
-extern const struct scenario scenario_revocation, scenario_fanout, scenario_floor, scenario_throughput, scenario_expiry,
-    scenario_overrun, scenario_memory, scenario_restart, scenario_check, scenario_agent, scenario_database,
-    scenario_points;
+extern const struct scenario scenario_revocation, scenario_throughput, scenario_expiry, scenario_points,
+    scenario_memory, scenario_floor;
 extern const struct scenario command_report, command_render, command_setup, command_teardown;
 
 /* Starts bench->kind with bench->options, or connects to the running cluster that they name. */

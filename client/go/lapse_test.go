@@ -34,18 +34,18 @@ var sequence atomic.Int32
 
 // A fixture has a registered program, and an active grant of dev1 for a resource of its own.
 type fixture struct {
-	testing.TB
+	*testing.T
 	agent   *lapse.Agent
 	program string
 	request lapse.Request
 	grant   string
 }
 
-func newFixture(t testing.TB) *fixture {
+func newFixture(t *testing.T) *fixture {
 	if os.Getenv("LAPSE_TEST_PKI") == "" {
 		t.Fatal("no cluster is running; run tests/e2e/agent/test_packages.py")
 	}
-	f := &fixture{TB: t, program: fmt.Sprint("go-", sequence.Add(1))}
+	f := &fixture{T: t, program: fmt.Sprint("go-", sequence.Add(1))}
 	f.request = lapse.Request{Subject: "user:dev1", Resource: "web/" + f.program, Action: "read"}
 	f.grant, _ = f.cli("dev1", "request", "--resource", f.request.Resource, "--action", "read", "--duration", "1h", "--reason", "test", "--output", "id")
 	f.expectExit(0, "approve", f.grant)
@@ -590,24 +590,5 @@ func TestHandlerThatOutlivesItsRequestLeavesConnectionToNextClient(t *testing.T)
 		}
 		f.expectResponse(response, http.StatusOK, "complete")
 		f.waitEnforced()
-	}
-}
-
-// BenchmarkRequest measures sequential HTTP requests on one connection, without and with the middleware.
-func BenchmarkRequest(b *testing.B) {
-	f := newFixture(b)
-	handler := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
-	plain, protected := httptest.NewServer(handler), f.newServer(f.request, handler)
-	defer plain.Close()
-	protected.Start()
-	for _, c := range []struct {
-		name   string
-		server *httptest.Server
-	}{{"plain", plain}, {"protected", protected}} {
-		b.Run(c.name, func(b *testing.B) {
-			for i := 0; i < b.N; i++ {
-				f.expectResponse(f.get(c.server, ""), http.StatusOK, "")
-			}
-		})
 	}
 }

@@ -34,8 +34,7 @@ class ReverseProxy:
     `payroll_port`. All three share `port` and `h2_port`. `tls_port` serves only payroll.example. PUBLIC_HOST is an
     unprotected site of the first application, which also shares `port`.
 
-    With `checked=False`, the configuration lacks the access check and no agent runs. With `check_port`, the proxy sends
-    its checks to that port instead of the agent's. Use it as a context manager."""
+    With `check_port`, the proxy sends its checks to that port instead of the agent's. Use it as a context manager."""
 
     name = program = minimum_version = file = None
     shipped_name, shipped_upstream = "reports.example.org", "127.0.0.1:8081"
@@ -48,8 +47,8 @@ class ReverseProxy:
     closes_streams = True
     serves_further_routes = True  # A further route serves a user with a grant without any directive of the example.
 
-    def __init__(self, cluster, application_port, checked=True, payroll_port=None, check_port=None):
-        self.cluster, self.checked = cluster, checked
+    def __init__(self, cluster, application_port, payroll_port=None, check_port=None):
+        self.cluster = cluster
         self.port, self.h2_port, self.tls_port, self.agent_port = free_ports(4)
         self.check_port = check_port or self.agent_port
         self.dir = cluster.dir / f"{self.name}-{self.port}"
@@ -76,8 +75,7 @@ class ReverseProxy:
 
     def __enter__(self):
         try:
-            if self.checked:
-                self.agent.start()
+            self.agent.start()
             self.proxy.start()
             self.wait_ready()
         except BaseException:
@@ -108,10 +106,10 @@ class ReverseProxy:
 
     def wait_ready(self):
         def is_ready():
-            for process in (self.proxy, self.agent) if self.checked else (self.proxy,):
+            for process in self.proxy, self.agent:
                 assert process.process.poll() is None, process.log()[-3000:]
-            status, headers, _ = fetch(self.port, "/ready", user("dev1") | {"Host": "wiki.example"})
-            return headers.get("X-Lapse-Reason") == "NO_GRANT" if self.checked else status == 200
+            _, headers, _ = fetch(self.port, "/ready", user("dev1") | {"Host": "wiki.example"})
+            return headers.get("X-Lapse-Reason") == "NO_GRANT"
 
         eventually(f"{self.name} is ready", is_ready)
 
@@ -145,13 +143,6 @@ class ReverseProxy:
         for recipe in self.recipes:
             text = re.sub(rf"(?m)^(\s*)#{recipe} ", r"\1", text)
         return replace(replace(text, self.changes.get(file, {})), changes).replace("10.0.0.9", "127.0.0.1")
-
-    def edit(self, changes, check):
-        """Returns the shipped configuration with `changes` applied. The regular expression `check` matches the part
-        that calls the agent, which is removed if `checked` is false."""
-        text = self.read_example(self.file, changes)
-        assert re.search(check, text), check
-        return text if self.checked else re.sub(check, "", text)
 
     def agent_settings(self):
         """Returns the settings that the comment at the top of the shipped file prescribes."""
@@ -232,12 +223,12 @@ class Nginx(ReverseProxy):
     name, program, minimum_version, file = "nginx", "/usr/sbin/nginx", (1, 22), "dist/nginx/lapse.conf"
 
     def configure(self):
-        site = self.edit(
+        site = self.read_example(
+            self.file,
             {
                 "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.check_port}",
                 "/etc/nginx/users": str(self.write_users(":{PLAIN}pw")),
             },
-            r"auth_request /.*;",
         )
         site = self.repeat_nginx_server(site, "listen 127.0.0.1:8080;")
         return "-p", self.dir, "-e", self.dir / "error.log", "-c", write_nginx(self.dir, site)
@@ -247,13 +238,13 @@ class HAProxy(ReverseProxy):
     name, program, minimum_version, file = "haproxy", "/usr/sbin/haproxy", (2, 6), "dist/haproxy/lapse.cfg"
 
     def configure(self):
-        text = self.edit(
+        text = self.read_example(
+            self.file,
             {
                 "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
                 "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
                 "change-me": "pw\n    user dev2 insecure-password pw",
             },
-            r"http-request (deny|lua).*",
         )
         pem = self.write("sites.pem", self.certificate.read_text() + self.key.read_text())
         tls = {"127.0.0.1:8080": f"127.0.0.1:{self.tls_port} ssl crt {pem} alpn h2,http/1.1"}
@@ -273,9 +264,7 @@ class HAProxy(ReverseProxy):
                 f"http-request set-header Host {self.shipped_name}": "",
                 "default_backend application": "\n".join(
                     replace(rule, {"wiki.example.org": name, " wiki ": f" {name} "}) for name in self.sites
-                )
-                if self.checked
-                else "default_backend wiki.example",
+                ),
             },
         )
         backends = "".join(f"backend {name}\n    server app 127.0.0.1:{port}\n" for name, port in self.sites.items())
@@ -288,14 +277,14 @@ class Caddy(ReverseProxy):
 
     def configure(self):
         self.h2_port = self.port
-        text = self.edit(
+        text = self.read_example(
+            self.file,
             {
                 "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
                 "protocols h1 h2": "protocols h1 h2 h2c",
                 "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
                 "/etc/caddy/users": str(self.write_users(f" {BCRYPT_OF_PW}")),
             },
-            r"(?s)\tforward_auth .*?\n\t}\n",
         )
         text = self.repeat_caddy_site(text, f"http://{self.shipped_name}:8080 {{\n\tbind 127.0.0.1")
         return "run", "--config", self.write("Caddyfile", text)
@@ -315,8 +304,8 @@ class Traefik(ReverseProxy):
         self.h2_port = self.port
         shutil.copytree(ROOT / "dist/traefik/plugins-local", self.dir / "plugins-local")
         users = self.write_users(f":{SHA_OF_PW}")
-        text = self.edit(
-            {"127.0.0.1:7480": f"127.0.0.1:{self.check_port}", "/etc/traefik/users": str(users)}, r", lapse(?=\])"
+        text = self.read_example(
+            self.file, {"127.0.0.1:7480": f"127.0.0.1:{self.check_port}", "/etc/traefik/users": str(users)}
         )
         # Traefik merges the files of a directory, and accepts a middleware that several of them define identically.
         routes = self.dir / "routes"
@@ -396,8 +385,8 @@ class Envoy(ReverseProxy):
 
         filters = self.manager_of(secure)["http_filters"]
         self.select_transport(filters, clusters)
-        is_deleted = {"lapse": not self.checked, "passwords": {"jwt", "certificates"} & set(self.recipes)}
-        filters[:] = [each for each in filters if not is_deleted.get(each["name"])]
+        if {"jwt", "certificates"} & set(self.recipes):
+            filters[:] = [each for each in filters if each["name"] != "passwords"]
 
         hosts = [self.manager_of(each["listeners"][0])["route_config"]["virtual_hosts"][0] for each in copies.values()]
         for host in hosts:

@@ -159,15 +159,11 @@ static lapse_result start_node(struct etcd_system *etcd, uint32_t node, struct l
 static lapse_result wait_for(struct etcd_system *etcd, uint32_t node, const char *what, struct lapse_error *error)
 {
     const struct peer_wait wait = peer_wait_for(what);
-    struct system *system = &etcd->peer.system;
     struct etcd_status status, leading;
     lapse_result result = lapse_ok();
     uint64_t goal = UINT64_MAX;
     while (lapse_is_ok(result)) {
-        bool up = status_of(etcd, node, &status);
-        if (up && system->ready_ns == 0)
-            system->ready_ns = bench_now_ns();
-        uint32_t at = up ? leader_in(etcd, &status) : 0;
+        uint32_t at = status_of(etcd, node, &status) ? leader_in(etcd, &status) : 0;
         if (goal == UINT64_MAX && at != 0 && status_of(etcd, at, &leading))
             goal = leading.revision;
         if (at != 0 && status.revision >= goal)
@@ -226,7 +222,6 @@ static lapse_result restart_node(struct system *system, uint32_t node, struct la
 {
     struct etcd_system *etcd = etcd_of(system);
     CHECK(etcd->peer.is_ours && node >= 1 && node <= system->n_nodes && system->nodes[node - 1].pid == 0);
-    system->ready_ns = 0;
     lapse_result result = start_node(etcd, node, error);
     return lapse_is_ok(result) ? wait_for(etcd, node, "a restarted node", error) : result;
 }

@@ -1,7 +1,5 @@
 """Tests the Go and Node.js packages, and the other examples of docs/guides/integrate-a-proxy.md, against a real cluster
-and agent.
-
-test_packages.py --benchmark prints the latency that the packages add to a request."""
+and agent."""
 
 import contextlib
 import fcntl

@@ -58,7 +58,7 @@ class Nats(unittest.TestCase):
         return report
 
     def test_every_watcher_receives_every_revocation(self):
-        report = self.measure("fanout", "--subscribers", "60")
+        report = self.measure("revocation", "--subscribers", "60")
         samples = report["samples"]
         self.assertEqual(samples["last"]["n"], report["settings"]["writes"])
         self.assertLessEqual(samples["first"]["p50"], samples["last"]["p50"])

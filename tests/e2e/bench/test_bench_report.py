@@ -11,7 +11,6 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 import xml.etree.ElementTree
@@ -157,12 +156,6 @@ class ReportTest(unittest.TestCase):
         process = self.start("--client", "/bin/false")
         self.assertIn("install the package lapse-agent", process.communicate()[1])
         self.assertEqual((process.returncode, os.listdir(self.dir)), (ERROR, []))
-
-    def test_the_release_check_fails_if_the_agent_exceeds_its_margin(self):
-        flags = "--paths", "python", "--revocations", "2", "--margin-ms=-600000"
-        done = run(sys.executable, "-m", "bench.paths", *flags, cwd=ROOT, check=False)
-        self.assertRegex(done.stdout, r"(?s)C guard.*Python client.*Verdict: fail", done.stderr)
-        self.assertEqual(done.returncode, FAIL)
 
     def test_data_in_memory_causes_a_warning(self):
         env = {**os.environ, "TMPDIR": "/dev/shm"}

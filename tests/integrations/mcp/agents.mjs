@@ -68,19 +68,6 @@ const ORDERS = {
       ? client.callTool(params, undefined, options)
       : client[method](params, options);
   },
-  // The agents alternate call by call, and each round starts with a different agent. Returns each agent's latencies of "echo" in milliseconds.
-  async time({ names, calls }) {
-    const took = names.map(() => []);
-    for (let call = 0; call < calls; call++)
-      for (let turn = 0; turn < names.length; turn++) {
-        const i = (call + turn) % names.length,
-          began = performance.now();
-        const { content } = await agents.get(names[i]).client.callTool({ name: "echo", arguments: { tag: "timed" } });
-        took[i].push(performance.now() - began);
-        if (content[0].text !== "timed") throw new Error(content[0].text);
-      }
-    return took;
-  },
   cancel: ({ which }) => running.get(which)?.abort(),
   close: ({ agent }) => agents.get(agent).client.close(),
 };

@@ -214,11 +214,10 @@ Test(writer_pool, does_not_retry_while_closing)
 
 /* --- watcher notifications ---------------------------------------------------------------------------------------- */
 
-static struct watcher_times *watcher_times_of(uint32_t per_node)
+static struct watcher_times *open_watcher_times(void)
 {
     struct watcher_times *times = NULL;
-    expect(lapse_is_ok(watcher_times_open(fake_system_of(fake), loop, per_node, ITEMS, &times, &error)), "%s",
-           error.message);
+    expect(lapse_is_ok(watcher_times_open(fake_system_of(fake), loop, ITEMS, &times, &error)), "%s", error.message);
     return times;
 }
 
@@ -231,7 +230,7 @@ static uint64_t missing_of(struct watcher_times *times, uint32_t timeout_ms)
 
 Test(writer_pool, the_record_waits_for_every_watcher)
 {
-    struct watcher_times *times = watcher_times_of(2);
+    struct watcher_times *times = open_watcher_times();
     send_all();
     expect_eq(missing_of(times, WAIT_TIMEOUT_MS), 0);
     for (uint32_t i = 0; i < ITEMS; i++) {
@@ -243,29 +242,18 @@ Test(writer_pool, the_record_waits_for_every_watcher)
 
 Test(writer_pool, the_record_counts_events_that_a_watcher_missed)
 {
-    struct watcher_times *times = watcher_times_of(2);
+    struct watcher_times *times = open_watcher_times();
     fake_system_pause_events(fake, 3, true);
     send_all();
-    expect_eq(missing_of(times, 200), 2 * ITEMS);
+    expect_eq(missing_of(times, 200), ITEMS);
     expect_eq(watcher_times_last_ns(times, 0), 0, "not every watcher was notified");
     expect_neq(watcher_times_first_ns(times, 0), 0);
     watcher_times_close(times);
 }
 
-Test(writer_pool, the_record_does_not_wait_for_a_node_that_is_left_out)
-{
-    struct watcher_times *times = watcher_times_of(1);
-    watcher_times_leave_out(times, 2);
-    send_all();
-    expect_eq(missing_of(times, WAIT_TIMEOUT_MS), 0);
-    expect(lapse_is_ok(watcher_times_take_in(times, 2, &error)), "%s", error.message);
-    expect_eq(missing_of(times, 50), ITEMS, "the watcher missed the events during its absence");
-    watcher_times_close(times);
-}
-
 Test(writer_pool, the_record_keeps_the_first_delivery_time_of_each_watcher)
 {
-    struct watcher_times *times = watcher_times_of(1);
+    struct watcher_times *times = open_watcher_times();
     fake_system_pause_events(fake, 2, true);
     send_all();
     int64_t between_ns = bench_now_ns();
@@ -276,15 +264,12 @@ Test(writer_pool, the_record_keeps_the_first_delivery_time_of_each_watcher)
         expect_lt(watcher_times_first_ns(times, i), between_ns);
         expect_gt(watcher_times_last_ns(times, i), between_ns);
     }
-    watcher_times_leave_out(times, 2);
-    for (uint32_t i = 0; i < ITEMS; i++)
-        expect_lt(watcher_times_last_ns(times, i), between_ns, "the later of two notifications was kept");
     watcher_times_close(times);
 }
 
 Test(writer_pool, the_record_waits_for_outstanding_events)
 {
-    struct watcher_times *times = watcher_times_of(1);
+    struct watcher_times *times = open_watcher_times();
     send_paced(MS);
     expect_eq(missing_of(times, 20000), 0);
     watcher_times_close(times);
