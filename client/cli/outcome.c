@@ -19,6 +19,8 @@
 #include "proto/command/exposure_reasons.h"
 
 #define POLL_INTERVAL_MS 50
+/* Maximum number of enforcement points that a progress report or an error message names. */
+#define NAMED_POINTS_MAX 5u
 /* How long to wait for a restarted enforcement point to scan for the sessions that its previous process has left. */
 #define RESTART_SCAN_MS 2000
 /* The supervised units and the remaining access only inform, so their query must not hold up the result for long. */
@@ -123,25 +125,25 @@ static bool have_points_restarted(struct cli *cli, const struct lapse_barrier_vi
            search.n >= view->n_exposures;
 }
 
-/* Replaces `view` with the current state of the barrier `id`. Leaves it unchanged on failure. */
-static lapse_result refresh_view(const struct cli_outcome *outcome, uint64_t id, struct lapse_barrier_view *view,
+/* Replaces `outcome->view` with the current state of the barrier `id`. Leaves it unchanged on failure. */
+static lapse_result refresh_view(struct cli_outcome *outcome, uint64_t id, uint32_t timeout_ms,
                                  struct lapse_error *error)
 {
     const struct cli *cli = outcome->cli;
     struct lapse_barrier_view fresh;
     lapse_result result =
-        lapse_get_barrier(cli->client, &(struct lapse_get_barrier_args){.barrier = id}, cli->timeout_ms, &fresh, error);
+        lapse_get_barrier(cli->client, &(struct lapse_get_barrier_args){.barrier = id}, timeout_ms, &fresh, error);
     if (result.code == LAPSE_NOT_FOUND && outcome->grant_id != NULL)
         result = lapse_get_barrier(cli->client, &(struct lapse_get_barrier_args){.grant_id = outcome->grant_id},
-                                   cli->timeout_ms, &fresh, error);
+                                   timeout_ms, &fresh, error);
     if (!lapse_is_ok(result))
         return result;
     if (fresh.barrier.id != id) {
         lapse_barrier_view_free(&fresh);
         return lapse_fail(error, LAPSE_NOT_FOUND, "revocation %" PRIu64 " does not belong to this grant", id);
     }
-    lapse_barrier_view_free(view);
-    *view = fresh;
+    lapse_barrier_view_free(&outcome->view);
+    outcome->view = fresh;
     return result;
 }
 
@@ -153,7 +155,7 @@ static void poll_until(struct cli_outcome *outcome, int64_t deadline_ms,
     struct lapse_error error;
     while (is_worth_waiting(&outcome->view) && clock_boot_ms() < deadline_ms) {
         (void)usleep(POLL_INTERVAL_MS * 1000);
-        if (refresh_view(outcome, outcome->view.barrier.id, &outcome->view, &error).code == LAPSE_NOT_FOUND)
+        if (refresh_view(outcome, outcome->view.barrier.id, outcome->cli->timeout_ms, &error).code == LAPSE_NOT_FOUND)
             return;
     }
 }
@@ -270,6 +272,100 @@ static void restore_last_call(const struct cli_outcome *outcome)
                   &(struct lapse_call_info){.request_id = outcome->request_id, .code = outcome->failure.code});
 }
 
+static uint32_t count_confirmed(const struct lapse_barrier *barrier)
+{
+    return barrier->enforced + barrier->received + barrier->failed + barrier->left;
+}
+
+/* Prints the counts of the receipts, and the first enforcement points whose receipt is not ENFORCED. */
+static void print_progress(const struct lapse_barrier *barrier, const struct lapse_receipt *receipts, size_t n)
+{
+    fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed", count_confirmed(barrier), barrier->points);
+    if (barrier->lease_expired > 0)
+        fprintf(stderr, ", %" PRIu32 " lease expired", barrier->lease_expired);
+    fputc('\n', stderr);
+    for (size_t i = 0; i < n && i < NAMED_POINTS_MAX && receipts[i].level != LAPSE_RECEIPT_ENFORCED; i++) {
+        fputs("  ", stderr);
+        output_text(stderr, receipts[i].point);
+        fprintf(stderr, ": %s", lapse_receipt_level_name(receipts[i].level));
+        if (receipts[i].left_ms > 0)
+            fprintf(stderr, ", lease expires in at most %" PRIu32 " ms", receipts[i].left_ms);
+        fputc('\n', stderr);
+    }
+}
+
+/* Polls the barrier `id` while it is pending and readable, and prints its progress whenever it has new receipts.
+ * Returns the status of the last query. */
+static enum lapse_code poll_progress(struct cli_outcome *outcome, uint64_t id)
+{
+    const struct lapse_barrier_view *view = &outcome->view;
+    const struct lapse_barrier *barrier = &view->barrier;
+    enum lapse_code code = LAPSE_DEADLINE_EXCEEDED;
+    struct lapse_error error;
+    int64_t left_ms, n_printed = -1;
+    while ((left_ms = outcome->deadline_ms - clock_boot_ms()) > 0) {
+        code = refresh_view(outcome, id, (uint32_t)left_ms, &error).code;
+        const int64_t n_receipts = count_confirmed(barrier) + barrier->lease_expired;
+        /* The points of a bulk revocation are known only when its barrier has a revision. */
+        if (barrier->revision != 0 && n_receipts != n_printed) {
+            print_progress(barrier, view->receipts, view->n_receipts);
+            n_printed = n_receipts;
+        }
+        if (!is_pending(view) || code == LAPSE_NOT_FOUND || code == LAPSE_PERMISSION_DENIED)
+            break;
+        (void)usleep(POLL_INTERVAL_MS * 1000);
+    }
+    return code;
+}
+
+/* Sets the error for the unsuccessful barrier `id`. `query_code` is the status of its last query. */
+static lapse_result fail_progress(const struct cli_outcome *outcome, uint64_t id, enum lapse_code query_code,
+                                  struct lapse_error *error)
+{
+    const struct lapse_barrier_view *view = &outcome->view;
+    const enum lapse_outcome result = view->barrier.outcome;
+    char detail[LAPSE_ERROR_MESSAGE_SIZE / 2] = "";
+    uint32_t n = 0;
+    for (size_t i = 0; i < view->n_receipts; i++) {
+        const struct lapse_receipt *receipt = &view->receipts[i];
+        if ((receipt->level == LAPSE_RECEIPT_WAITING || receipt->level == LAPSE_RECEIPT_FAILED || receipt->not_ended) &&
+            ++n <= NAMED_POINTS_MAX)
+            cstr_append(detail, sizeof detail, "%s%s", n == 1 ? "; not confirmed by " : ", ", receipt->point);
+    }
+    if (n > NAMED_POINTS_MAX)
+        cstr_append(detail, sizeof detail, " and others");
+    if (n == 0 && query_code != LAPSE_OK)
+        cstr_append(detail, sizeof detail, "; its progress is unknown (%s)", lapse_code_name(query_code));
+    (void)lapse_fail(error, result == LAPSE_OUTCOME_PENDING ? LAPSE_DEADLINE_EXCEEDED : LAPSE_ABORTED,
+                     "%s: revoked at revision %" PRIu64 "%s: see `lapse barrier %" PRIu64 "`", output_outcome(result),
+                     id, detail, id);
+    error_set_outcome(error, result, id);
+    return lapse_failed(error->code);
+}
+
+lapse_result outcome_show_progress(struct cli_outcome *outcome, struct lapse_mutation *done, struct lapse_error *error)
+{
+    fprintf(stderr, "committed at revision %" PRIu64 "\n", done->revision);
+    if (!outcome->is_required || done->barrier.outcome == LAPSE_OUTCOME_ENFORCED) {
+        print_progress(&done->barrier, NULL, 0);
+        return lapse_ok();
+    }
+    const enum lapse_code query_code = poll_progress(outcome, done->revision);
+    lapse_result result = lapse_ok();
+    if (outcome->view.barrier.outcome == LAPSE_OUTCOME_ENFORCED) {
+        const char *grant_id = done->barrier.grant_id;
+        done->barrier = outcome->view.barrier;
+        done->barrier.grant_id = grant_id;
+    } else {
+        result = fail_progress(outcome, done->revision, query_code, error);
+        outcome->failure = *error;
+    }
+    lapse_barrier_view_free(&outcome->view);
+    outcome->view = (struct lapse_barrier_view){0};
+    restore_last_call(outcome);
+    return result;
+}
+
 bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error, struct lapse_change *done)
 {
     const struct lapse_barrier_view *view = &outcome->view;
@@ -277,7 +373,7 @@ bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error,
     if (error->code != LAPSE_ABORTED || !error_has_outcome(error))
         return false;
     outcome->failure = *error;
-    const lapse_result result = refresh_view(outcome, error->barrier_id, &outcome->view, &query_error);
+    const lapse_result result = refresh_view(outcome, error->barrier_id, outcome->cli->timeout_ms, &query_error);
     restore_last_call(outcome);
     if (!lapse_is_ok(result))
         return false;
@@ -293,7 +389,7 @@ void outcome_await(struct cli_outcome *outcome, struct lapse_barrier *barrier)
         (barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->first_outcome == LAPSE_OUTCOME_ENFORCED))
         return;
     if (outcome->view.barrier.id == barrier->id ||
-        lapse_is_ok(refresh_view(outcome, barrier->id, &outcome->view, &error))) {
+        lapse_is_ok(refresh_view(outcome, barrier->id, outcome->cli->timeout_ms, &error))) {
         await_resolution(outcome);
         const char *grant_id = barrier->grant_id;
         *barrier = outcome->view.barrier;
@@ -418,7 +514,7 @@ int outcome_of_barrier(struct cli *cli, uint64_t id)
 {
     struct cli_outcome outcome = new_outcome(cli);
     struct lapse_error error;
-    if (!lapse_is_ok(refresh_view(&outcome, id, &outcome.view, &error))) {
+    if (!lapse_is_ok(refresh_view(&outcome, id, cli->timeout_ms, &error))) {
         fprintf(stderr, "lapse: the change is committed, but the outcome of revocation %" PRIu64 " is unknown\n", id);
         return cli_fail(&error);
     }

@@ -24,6 +24,10 @@ struct cli_outcome {
 /* Initializes `outcome` for a command with UNTIL_FLAG. Sets `*request_id` if it is NULL. Prints any usage error and
  * returns an exit code. */
 int outcome_begin(struct cli_outcome *outcome, struct cli *cli, const char **request_id);
+/* Prints the progress of a committed revocation on standard error, and polls its barrier if `is_required`. Returns the
+ * same code and outcome as a call that has waited itself, and replaces `done->barrier` on success. */
+lapse_result outcome_show_progress(struct cli_outcome *outcome, struct lapse_mutation *done,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Fills `done` from the barrier that `error` names, if the call has failed with the outcome FAILED or NOT_ENDED.
  * Returns false for any other error, or if the query fails, as it does for a caller that has just locked itself. */
 bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error, struct lapse_change *done);

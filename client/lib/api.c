@@ -1,4 +1,4 @@
-/* The calls and helpers that are not generated from schema.ini: streams, backups, request IDs and tokens. */
+/* The calls and helpers that are not generated from schema.ini: backups, request IDs and tokens. */
 #include "client/lib/api.h"
 
 #include <openssl/crypto.h>
@@ -10,39 +10,6 @@
 #include "base/random.h"
 #include "client/lib/call.h"
 #include "proto/grant/token.h"
-
-static const struct call_method follow_method = {"/lapse.v1.Grants/RevokeAndFollow", &schema_follow_args,
-                                                 &schema_revoke_progress, CALL_NO_REQUEST_ID, true};
-
-/* Returns a copy of `args` in which the selected revocation (single or bulk) has a request ID. A new ID is stored in
- * `id`. */
-static struct lapse_follow_args follow_with_request_id(const struct lapse_follow_args *args,
-                                                       char id[LAPSE_REQUEST_ID_SIZE])
-{
-    struct lapse_follow_args copy = *args;
-    bool single = copy.revoke.grant_id != NULL && *copy.revoke.grant_id != '\0';
-    const char **given = single ? &copy.revoke.request_id : &copy.bulk_revoke.request_id;
-    if (*given == NULL || **given == '\0') {
-        lapse_request_id_generate(id);
-        *given = id;
-    }
-    return copy;
-}
-
-static void follow_deliver_message(void (*on_message)(void), void *arg, const void *message)
-{
-    ((lapse_follow_cb)on_message)(arg, message);
-}
-
-lapse_result lapse_revoke_and_follow(struct lapse_client *client, const struct lapse_follow_args *args,
-                                     uint32_t timeout_ms, lapse_follow_cb on_progress, void *arg,
-                                     struct lapse_error *error)
-{
-    char id[LAPSE_REQUEST_ID_SIZE];
-    struct lapse_follow_args copy = follow_with_request_id(args, id);
-    return call_blocking_stream(client, &follow_method, &copy, timeout_ms, follow_deliver_message,
-                                (void (*)(void))on_progress, arg, error);
-}
 
 void lapse_grant_free(struct lapse_grant *grant)
 {

@@ -23,14 +23,6 @@ void lapse_call_free(struct lapse_call *call);
 /* Returns the complete event of which on_event received a summary. It is valid until on_event returns. */
 const struct lapse_event *watch_event_details(const struct lapse_watch_event *summary);
 
-/* Runs on the client's thread. After a change of node, the messages start again with `committed`. */
-typedef void (*lapse_follow_cb)(void *arg, const struct lapse_revoke_progress *progress);
-/* Revokes one grant or all matching grants, and reports the progress of the barrier to `on_progress`. Returns the same
- * errors as lapse_revoke. */
-lapse_result lapse_revoke_and_follow(struct lapse_client *client, const struct lapse_follow_args *args,
-                                     uint32_t timeout_ms, lapse_follow_cb on_progress, void *arg,
-                                     struct lapse_error *error) LAPSE_MUST_USE;
-
 /* Runs on the caller's thread and may block. Returns false to cancel the backup. */
 typedef bool (*lapse_backup_cb)(void *arg, const struct lapse_backup_chunk *chunk);
 /* Downloads a backup that contains every change acknowledged before the call. The chunks arrive in order. If the node

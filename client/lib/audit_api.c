@@ -19,11 +19,10 @@ struct reading {
     uint64_t seen, head_seen;
 };
 
-static void on_message(void (*each)(void), void *arg, const void *message)
+static void on_message(void *arg, const void *message)
 {
     struct reading *reading = arg;
     const struct audit_tail_message *tail = message;
-    (void)each;
     if (tail->has_record && tail->record.revision > reading->seen) {
         reading->seen = tail->record.revision;
         reading->callbacks->on_record(reading->arg, &tail->record);
@@ -39,7 +38,7 @@ static lapse_result read_audit_stream(struct lapse_client *client, const struct 
                                       struct lapse_error *error)
 {
     struct reading reading = {.callbacks = callbacks, .arg = arg};
-    return call_blocking_stream(client, method, args, timeout_ms, on_message, NULL, &reading, error);
+    return call_blocking_stream(client, method, args, timeout_ms, on_message, &reading, error);
 }
 
 lapse_result lapse_audit_tail(struct lapse_client *client, const struct lapse_audit_tail_args *args,

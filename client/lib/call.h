@@ -21,14 +21,13 @@ struct call_method {
 typedef void (*call_deliver)(void (*callback)(void), void *arg, const void *result, const struct lapse_error *error);
 
 /* Delivers each message of a server stream as it arrives, including the last one. */
-typedef void (*call_deliver_message)(void (*each)(void), void *arg, const void *message);
+typedef void (*call_deliver_message)(void *arg, const void *message);
 
 struct call_callback {
     call_deliver deliver;
     void (*callback)(void);
     void *arg;
     call_deliver_message deliver_message; /* NULL unless the method is a stream. */
-    void (*each)(void);
 };
 
 /* Starts an asynchronous call. If `args` is NULL, all arguments have their defaults. api.h lists the errors. */
@@ -38,10 +37,10 @@ lapse_result call_start(struct lapse_client *client, const struct call_method *m
 /* Starts a call, waits for its outcome, and moves the output into `result`. */
 lapse_result call_blocking(struct lapse_client *client, const struct call_method *method, const void *args,
                            uint32_t timeout_ms, void *result, struct lapse_error *error) LAPSE_MUST_USE;
-/* Like call_blocking, for a server stream. Each message is passed to `each`, and no output is returned. */
+/* Like call_blocking, for a server stream. Each message is passed to `deliver_message`, and no output is returned. */
 lapse_result call_blocking_stream(struct lapse_client *client, const struct call_method *method, const void *args,
-                                  uint32_t timeout_ms, call_deliver_message deliver_message, void (*each)(void),
-                                  void *arg, struct lapse_error *error) LAPSE_MUST_USE;
+                                  uint32_t timeout_ms, call_deliver_message deliver_message, void *arg,
+                                  struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- Opaque messages, for callers that forward calls without knowing their types ---------------------------------- */
 

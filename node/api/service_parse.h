@@ -43,7 +43,7 @@ lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *mess
                            struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- Revocations -------------------------------------------------------------------------------------------------- */
-/* The caller must have set the call's `timeout_ms`, `open_ended` and `state.wait.is_followed`. */
+/* The caller must have set the call's `timeout_ms` and `open_ended`. */
 lapse_result parse_revoke(struct core_call *call, const lapse_v1_EndRequest *message,
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevokeRequest *message,

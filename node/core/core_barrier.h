@@ -1,9 +1,8 @@
-/* Calls that wait for a barrier: Revoke and BulkRevoke with `wait`, and the progress of RevokeAndFollow.
+/* Calls that wait for a barrier: revocations and other changes with `wait`.
  *
  *   revocation applied here --+--> nothing to wait for, or already complete ------------> response
  *                             '--> WAITING --barrier complete in the local store, or all
- *                                     |      points have received it (RECEIVED), or new
- *                                     |      progress (FOLLOW)--------------------------> response
+ *                                     |      points have received it (RECEIVED)-------> response
  *                                     |--timeout----------------------------------------> PENDING
  *                                     '--call abandoned---------------------------------> CANCELLED
  *
@@ -17,11 +16,7 @@
  *   outcome is unknown.
  *
  * A subscription costs frames and timers on both nodes. A call that waits for ENFORCED therefore subscribes only when
- * its barrier is slow or its deadline is near. The other calls subscribe at once.
- *
- * A client that follows the progress resubmits the same call (CORE_FOLLOW). The call returns the latest state as soon
- * as it is newer than the version that the client has seen. Between two submissions, only the barrier's progress is
- * kept, for a short time.
+ * its barrier is slow or its deadline is near. A call that waits for RECEIVED subscribes at once.
  *
  * All functions except core_barrier_abandon run on the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_BARRIER_H
@@ -38,13 +33,11 @@ void core_barriers_end(struct core *core);
 void core_barriers_free(struct core *core);
 
 /* Each function handles a command that this node has applied, and completes its call now or after the wait. The
- * responses are a MutationResponse, a BulkRevokeResponse, a ChangeResponse and the first RevokeProgress. */
+ * responses are a MutationResponse, a BulkRevokeResponse, a ChangeResponse and a RevokeProgress. */
 void core_barrier_on_mutation(struct core_call *call, const struct store_outcome *outcome);
 void core_barrier_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome);
 void core_barrier_on_change(struct core_call *call, const struct store_outcome *outcome);
 void core_barrier_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome);
-/* Starts the wait of a call that one of those functions has handled, or resumes it (CORE_FOLLOW). */
-void core_barrier_wait(struct core_call *call);
 /* Cancels the wait of a call whose `is_abandoned` is set. Any thread. */
 void core_barrier_abandon(struct core_call *call);
 

@@ -6,8 +6,7 @@
 #include "base/hash_table.h"
 #include "node/core/core_barrier.h"
 
-/* Maximum number of points named in a message. A client that follows the progress receives all the points that the
- * leader reports. */
+/* Maximum number of points named in a message. */
 #define NAMED_MAX 8u
 
 /* A barrier that calls on this node wait for. */
@@ -18,14 +17,11 @@ struct barrier_waiters {
     SLIST_ENTRY(barrier_waiters) in_changed;
     bool changed; /* The barrier is in the list of changed barriers. */
     LIST_HEAD(, core_call) calls;
-    int64_t idle_us; /* Time at which the last call stopped waiting for this barrier. */
-    bool streamed;   /* A client follows the barrier's progress. */
     /* Time at which this node subscribes to the leader's progress reports, unless it has already subscribed. */
     int64_t subscribe_us;
     bool is_subscribed;
 
     /* The following members hold the leader's last progress report for this barrier. */
-    uint64_t version; /* 0 until the first report. */
     int64_t reported_us;
     bool all_received;
     uint32_t n_points; /* Number of points retained from the report. */
@@ -39,9 +35,5 @@ void barrier_respond_pending(struct core_call *call, const struct barrier *barri
 void barrier_respond_untracked(struct core_call *call);
 void barrier_respond_forgotten(struct core_call *call);
 void barrier_respond_too_many(struct core_call *call);
-
-/* Writes a RevokeProgress to call->response. `barrier` is NULL if it is no longer in the store. */
-lapse_result barrier_encode_progress(struct core_call *call, const struct barrier *barrier,
-                                     const struct barrier_waiters *waiters, bool is_first) LAPSE_MUST_USE;
 
 #endif

@@ -1,10 +1,9 @@
-/* Builds the responses about a barrier: the error messages, and the messages of RevokeAndFollow. An error message lists
- * the names of the points before the advice, because an operator needs the names first. */
+/* Builds the error messages about a barrier. Each lists the names of the points before the advice, because an operator
+ * needs the names first. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/check.h"
-#include "base/clock.h"
 #include "node/core/core_barrier_internal.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "store/exposures.h"
@@ -194,48 +193,4 @@ void barrier_respond_too_many(struct core_call *call)
                      "PENDING: %s at revision %" PRIu64
                      "; too many calls are waiting on this node: see `lapse barrier %" PRIu64 "`",
                      call->state.wait.verb, call->state.wait.barrier, call->state.wait.barrier);
-}
-
-/* --- Progress ----------------------------------------------------------------------------------------------------- */
-
-static void list_receipt(void *arg, const struct receipt *receipt, struct slice point)
-{
-    struct core_page *page = arg;
-    if (receipt->level == RECEIPT_ENFORCED || page->n == LEASE_PROGRESS_MAX || !lapse_is_ok(page->result))
-        return;
-    const struct receipt message = {.point = point,
-                                    .instance = receipt->instance,
-                                    .level = receipt->level,
-                                    .time_ms = receipt->time_ms,
-                                    .reason = receipt->reason,
-                                    .not_ended = receipt->not_ended};
-    page->result = PROTO_ENCODE_ITEM(&page->call->response, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &message);
-    page->n++;
-}
-
-/* Committed receipts take precedence over the leader's progress reports. The two never contradict each other. */
-lapse_result barrier_encode_progress(struct core_call *call, const struct barrier *barrier,
-                                     const struct barrier_waiters *waiters, bool is_first)
-{
-    const int64_t now_us = clock_boot_us();
-    struct core_page page = {.call = call, .result = lapse_ok()};
-    lapse_result result = PROTO_ENCODE(&call->response, revoke_progress, PROTO_POINT(*call), .barrier = barrier);
-    if (lapse_is_ok(result) && barrier != NULL && barrier->done) {
-        (void)store_barrier_receipts(core_call_store(call), barrier->id, list_receipt, &page);
-        result = page.result;
-    } else if (waiters != NULL) {
-        for (uint32_t i = 0; lapse_is_ok(result) && i < waiters->n_points; i++) {
-            const struct lease_progress_point *point = &waiters->points[i];
-            const struct receipt message = {.point = slice_str(point->point),
-                                            .instance = point->instance,
-                                            .level = point->level,
-                                            .reason = slice_str(point->reason),
-                                            .left_ms = left_ms(waiters, point, now_us)};
-            result = PROTO_ENCODE_ITEM(&call->response, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &message);
-        }
-    }
-    if (lapse_is_ok(result))
-        result =
-            PROTO_ENCODE(&call->response, revoke_progress, .committed = is_first, .last = call->state.wait.is_last);
-    return result;
 }

@@ -51,8 +51,6 @@ const struct core_op_spec core_ops[CORE_OPS] = {
     [CORE_BULK_REVOKE] = {.on_written = core_barrier_on_bulk_revocation, .abandon = core_barrier_abandon},
     [CORE_CHANGE] = {.on_written = core_barrier_on_change, .abandon = core_barrier_abandon},
     [CORE_REVOKE_FOLLOW] = {.on_written = core_barrier_on_followed_revocation, .abandon = core_barrier_abandon},
-    /* The revocation was already authorized. */
-    [CORE_FOLLOW] = {core_barrier_wait, .abandon = core_barrier_abandon, .is_internal = true},
     [CORE_END_SESSION] = {.on_written = core_session_wait},
     [CORE_COMMIT] = {.on_written = respond_with_commit},
     [CORE_SEED_ROLES] = {begin_seed, .on_written = respond_with_commit, .is_internal = true},

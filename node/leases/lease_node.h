@@ -39,17 +39,13 @@ enum lease_end {
 /* A barrier's state, as the leader last reported it. */
 struct lease_progress {
     uint64_t barrier;
-    bool done;
     /* Number of elements in `points`, at most LEASE_PROGRESS_MAX. The array lists only points without an ENFORCED
      * receipt, and starts with the WAITING points. */
     uint32_t n;
-    uint32_t omitted; /* Number of points without an ENFORCED receipt that did not fit into `points`. */
     struct lease_progress_point {
-        struct random_id instance;
         char point[LIMIT_POINT_ID + 1];
         uint8_t level; /* enum lease_level or receipt_level */
         uint32_t left_ms;
-        char reason[LIMIT_RECEIPT_REASON + 1];
     } *points;
 };
 #define LEASE_PROGRESS_MAX 100u
@@ -120,7 +116,7 @@ void lease_node_confirm(struct lease_node *node, struct lease_stream *stream, ui
  * still open. */
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended);
 
-/* Subscribes to a barrier's progress. on_progress is called periodically until the barrier is complete or unfollowed.
+/* Subscribes to a barrier's progress. on_progress reports each change until the barrier is complete or unfollowed.
  * Calls are counted, so each one needs its own lease_node_unfollow. */
 void lease_node_follow(struct lease_node *node, uint64_t barrier);
 void lease_node_unfollow(struct lease_node *node, uint64_t barrier);

@@ -44,10 +44,8 @@ void lease_report_restart(struct lease_node *node, uint64_t session)
         lease_entry_mark_dirty(node, entry, true);
     }
     lease_report_drop_follows(node);
-    TAILQ_FOREACH (follow, &node->follows, all) {
-        if (!follow->is_reported)
-            lease_report_follow(node, follow->barrier, true);
-    }
+    TAILQ_FOREACH (follow, &node->follows, all)
+        lease_report_follow(node, follow->barrier, true);
 }
 
 /* Adds as many of the changed entries as fit into the frame. */

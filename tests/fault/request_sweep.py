@@ -42,7 +42,7 @@ NO_ROLE, LOCKED = "outsider", "dev2"
 CLIENT_STREAMS = "Enforcement/Subscribe", "Enforcement/OpenSecondStream"
 SILENT_STREAM_MS = 30  # The deadline of a stream that may stay open without any response.
 # These streams respond at once, and then stay open.
-OPEN_STREAMS = "Grants/Watch", "Grants/RevokeAndFollow", "grpc.health.v1.Health/Watch"
+OPEN_STREAMS = "Grants/Watch", "grpc.health.v1.Health/Watch"
 NEEDS_NO_ROLE = "Cluster/Standby", "Cluster/ListMembers", "grpc."
 BYSTANDER = {"subject": "user:auditor", "resource": "db/orders", "action": "read"}
 

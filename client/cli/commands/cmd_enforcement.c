@@ -112,31 +112,15 @@ static int cmd_barrier(struct cli *cli)
 /* One run of `lapse revoke`. */
 struct revocation {
     struct cli_outcome outcome;
-    struct lapse_follow_args args;
+    struct lapse_end_args single;
+    struct lapse_bulk_revoke_args bulk;
     bool is_bulk;               /* A filter selects the grants, and may match none. */
     struct lapse_mutation done; /* The response. A bulk revocation has no grant. */
 };
 
-static void print_progress(const struct lapse_revoke_progress *progress)
+static bool shows_progress(const struct cli *cli)
 {
-    const struct lapse_barrier *barrier = &progress->barrier;
-    uint32_t confirmed = barrier->enforced + barrier->received + barrier->failed + barrier->left;
-    if (progress->committed)
-        fprintf(stderr, "committed at revision %" PRIu64 "; enforcement points to confirm: %" PRIu32 "\n",
-                progress->revision, barrier->points);
-    else if (barrier->lease_expired > 0)
-        fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed, %" PRIu32 " lease expired\n", confirmed, barrier->points,
-                barrier->lease_expired);
-    else
-        fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed\n", confirmed, barrier->points);
-    for (size_t i = 0; !progress->committed && i < progress->n_receipts && i < 5; i++) {
-        fputs("  ", stderr);
-        output_text(stderr, progress->receipts[i].point);
-        fprintf(stderr, ": %s", lapse_receipt_level_name(progress->receipts[i].level));
-        if (progress->receipts[i].level == LAPSE_RECEIPT_WAITING && progress->receipts[i].left_ms > 0)
-            fprintf(stderr, ", lease expires in at most %" PRIu32 " ms", progress->receipts[i].left_ms);
-        fputc('\n', stderr);
-    }
+    return cli_given(cli, "progress") && cli_wait(cli) != LAPSE_WAIT_COMMITTED;
 }
 
 static void store_barrier(struct revocation *revocation, uint64_t epoch, const struct lapse_barrier *barrier)
@@ -146,24 +130,13 @@ static void store_barrier(struct revocation *revocation, uint64_t epoch, const s
     codec_copy(&schema_barrier, barrier, &revocation->done.barrier);
 }
 
-static void on_progress(void *revocation, const struct lapse_revoke_progress *progress)
-{
-    if (progress->last)
-        store_barrier(revocation, progress->epoch, &progress->barrier);
-    else
-        print_progress(progress);
-}
-
 static lapse_result call_revoke(struct revocation *revocation, struct lapse_error *error)
 {
     const struct cli *cli = revocation->outcome.cli;
     struct lapse_bulk_revoke_result bulk;
-    if (cli_given(cli, "progress") && cli_wait(cli) != LAPSE_WAIT_COMMITTED)
-        return lapse_revoke_and_follow(cli->client, &revocation->args, cli->timeout_ms, on_progress, revocation, error);
     if (!revocation->is_bulk)
-        return lapse_revoke(cli->client, &revocation->args.revoke, cli->timeout_ms, &revocation->done, error);
-    const lapse_result result =
-        lapse_bulk_revoke(cli->client, &revocation->args.bulk_revoke, cli->timeout_ms, &bulk, error);
+        return lapse_revoke(cli->client, &revocation->single, cli->timeout_ms, &revocation->done, error);
+    const lapse_result result = lapse_bulk_revoke(cli->client, &revocation->bulk, cli->timeout_ms, &bulk, error);
     if (lapse_is_ok(result))
         revocation->done = (struct lapse_mutation){.epoch = bulk.epoch,
                                                    .revision = bulk.revision,
@@ -190,7 +163,9 @@ static void fetch_grant(struct revocation *revocation)
 static lapse_result send_revocation(struct revocation *revocation, struct lapse_error *error)
 {
     struct lapse_change change;
-    const lapse_result result = call_revoke(revocation, error);
+    lapse_result result = call_revoke(revocation, error);
+    if (lapse_is_ok(result) && shows_progress(revocation->outcome.cli))
+        result = outcome_show_progress(&revocation->outcome, &revocation->done, error);
     if (!lapse_is_ok(result)) {
         if (!outcome_fetch(&revocation->outcome, error, &change))
             return result;
@@ -238,7 +213,7 @@ static int report_revocation(struct revocation *revocation)
         return code;
     /* The filter may have a mistyped name. */
     fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
-    known_name_warn_filter(cli, &revocation->args.bulk_revoke.filter);
+    known_name_warn_filter(cli, &revocation->bulk.filter);
     return CLI_NO_MATCH;
 }
 
@@ -336,21 +311,23 @@ static int cmd_revoke(struct cli *cli)
     if (cli->n_operands > 0 && (matches || cli_given(cli, "state") || cli_given(cli, "policy-version")))
         return cli_usage_error(cli, "specify either a GRANT-ID or flags that select grants, not both");
     struct revocation revocation = {.is_bulk = matches};
-    struct lapse_follow_args *args = &revocation.args;
     const char *request_id = cli_text(cli, "request-id"), *reason = cli_text(cli, "reason");
     struct cli_filter filter;
     int code = outcome_begin(&revocation.outcome, cli, &request_id);
     if (code != CLI_OK)
         return code;
+    /* GetBarrier shows only committed receipts, so the node itself must wait for the level RECEIVED. */
+    const bool polls = shows_progress(cli) && revocation.outcome.is_required;
+    const enum lapse_wait wait = polls ? LAPSE_WAIT_COMMITTED : cli_wait(cli);
     if (matches) {
         cli_filter_parse(cli, &filter);
-        args->bulk_revoke = (struct lapse_bulk_revoke_args){
-            .request_id = request_id, .filter = filter.filter, .reason = reason, .wait = cli_wait(cli)};
+        revocation.bulk = (struct lapse_bulk_revoke_args){
+            .request_id = request_id, .filter = filter.filter, .reason = reason, .wait = wait};
     } else {
-        args->revoke = (struct lapse_end_args){
-            .request_id = request_id, .grant_id = cli->operands[0], .reason = reason, .wait = cli_wait(cli)};
+        revocation.single = (struct lapse_end_args){
+            .request_id = request_id, .grant_id = cli->operands[0], .reason = reason, .wait = wait};
     }
-    revocation.outcome.grant_id = args->revoke.grant_id;
+    revocation.outcome.grant_id = revocation.single.grant_id;
     code = run_revocation(&revocation);
     lapse_mutation_free(&revocation.done);
     return code;

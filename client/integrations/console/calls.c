@@ -77,11 +77,10 @@ static void on_response(void (*callback)(void), void *arg, const void *result, c
 
 /* --- Streams ------------------------------------------------------------------------------------------------------ */
 
-static void on_message(void (*each)(void), void *arg, const void *message)
+static void on_message(void *arg, const void *message)
 {
     struct call *call = arg;
     const struct call_message *bytes = message;
-    (void)each;
     (void)feed_add_message(call->feed, &call->stream, slice_of(bytes->bytes.data, bytes->bytes.len),
                            (struct feed_position){0, 0});
 }

@@ -30,8 +30,7 @@ const struct console_method *methods_find(struct methods *methods, const char *p
     for (size_t i = 0; i < method->request->n_fields && !changes; i++)
         changes =
             method->request->fields[i].message != NULL && request_id_of(method->request->fields[i].message) != NULL;
-    /* A write counts as slow, because it may wait for enforcement points. After a failover, RevokeAndFollow reports its
-     * progress from the start. */
+    /* A write counts as slow, because it may wait for enforcement points. */
     method->call = (struct call_method){.path = schema->path,
                                         .input = &call_message_codec,
                                         .output = &call_message_codec,

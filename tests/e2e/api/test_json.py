@@ -211,10 +211,9 @@ class Calls(unittest.TestCase):
         grant = self.active("json/follow")
         message = {"revoke": {"grant_id": grant["id"], "reason": "found it", "request_id": "json-follow"}}
         with Api(self.cluster, "operator").lines("POST", "/lapse.v1.Grants/RevokeAndFollow", json=message) as lines:
-            *progress, (end, status) = read_events(lines)
+            (_, only), (end, status) = read_events(lines)
         self.assertEqual((end, status["code"]), ("end", "ok"))
-        self.assertTrue(progress[0][1]["committed"])
-        self.assertTrue(progress[-1][1]["last"])
+        self.assertEqual((only["last"], only["barrier"]["outcome"]), (True, "OUTCOME_ENFORCED"))
         self.assertFalse(self.allows("json/follow"))
 
     # --- The OpenAPI document -----------------------------------------------------------------------------------------

@@ -280,70 +280,24 @@ class Barrier(unittest.TestCase):
             self.assertTrue(self.barrier_of(barrier=response.revision).barrier.done)
             self.revoke(other)
 
-    def follow(self, node=None, timeout=30, **what):
-        request = messages("grants").RevokeAndFollowRequest(**what)
-        return self.cluster.stub("operator", "Grants", node).RevokeAndFollow(request, timeout=timeout)
-
-    def test_revoke_and_follow_streams_its_progress(self):
-        cluster = self.cluster
-        with Point(cluster, "edge-1") as one, Point(cluster, "slow", node=cluster.nodes[1]) as slow:
-            for node in cluster.nodes:
-                slow.enforces = False
-                grant = cluster.request_active()
-                eventually("the points have the grant", lambda: grant.id in one.grants and grant.id in slow.grants)
-                end = messages("grants").EndRequest(grant_id=grant.id, request_id=str(uuid.uuid4()), reason="over")
-                stream = self.follow(node, revoke=end)
-                first = next(stream)
-                self.assertTrue(first.committed and not first.last and first.barrier.points == 2)
-                updates = []
-                for message in stream:
-                    updates.append(message)
-                    if not message.last and [(r.point, r.level) for r in message.receipts] == [("slow", RECEIVED)]:
-                        slow.enforces = True
-                        slow.acknowledge()
-                self.assertTrue(updates[-1].last and updates[-1].barrier.done)
-                self.assertEqual((updates[-1].barrier.enforced, len(updates[-1].receipts)), (2, 0))
-                self.assertTrue([m for m in updates if not m.last], "no progress was reported")
-
-    def test_revoke_and_follow_ends_with_the_status_of_revoke(self):
+    def test_a_retry_returns_the_current_outcome_of_a_failed_revocation(self):
         cluster = self.cluster
         with Point(cluster, "stuck", lease_ms=60000) as stuck:
-            grant = cluster.request_active()
-            eventually("the point has the grant", lambda: grant.id in stuck.grants)
-            stuck.enforces = False
-            end = messages("grants").EndRequest(grant_id=grant.id, request_id=str(uuid.uuid4()), reason="over", wait=2)
-            messages_seen = []
-            with refused(self, grpc.StatusCode.ABORTED, "FAILED: stuck: pts/3 does not end"):
-                for message in self.follow(revoke=end):
-                    messages_seen.append(message)
-                    if message.committed:
-                        eventually(
-                            "the point has received the revocation", lambda: stuck.seen >= message.barrier.revision
-                        )
-                        session = stuck.fail(grant, "pts/3 does not end")
-                        stuck.enforces = True
-                    stuck.acknowledge()
-            last = messages_seen[-1]
-            self.assertTrue(last.last and last.barrier.failed == 1)
-            self.assertEqual(
-                [(r.point, r.level, r.reason) for r in last.receipts], [("stuck", FAILED, "pts/3 does not end")]
-            )
-            with refused(self, grpc.StatusCode.ABORTED, "FAILED: stuck"):
-                self.cluster.stub("operator", "Grants").Revoke(end, timeout=30)
-            modest = messages("grants").EndRequest()
-            modest.CopyFrom(end)
-            modest.wait = WAIT["RECEIVED"]
-            self.assertTrue(self.cluster.stub("operator", "Grants").Revoke(modest, timeout=30).barrier.done)
+            grant, request_id = cluster.request_active(), str(uuid.uuid4())
+            session = stuck.fail(grant, "pts/3 does not end")
+            eventually("the failure is committed", stuck.is_reported)
+            for _ in range(2):
+                with refused(self, grpc.StatusCode.ABORTED, "FAILED: stuck: pts/3 does not end"):
+                    self.revoke(grant, request_id=request_id)
+            self.assertTrue(self.revoke(grant, "RECEIVED", request_id=request_id).barrier.done)
             self.assertEqual(self.revoked(cluster.request_active())[0], 0, "the stuck session belongs to another grant")
             stuck.terminate(session)
             eventually("the termination is committed", stuck.is_reported)
-            barrier = self.cluster.stub("operator", "Grants").Revoke(end, timeout=30).barrier
+            barrier = self.revoke(grant, request_id=request_id).barrier
             self.assertEqual(
                 (barrier.first_outcome, barrier.outcome),
                 (messages("grant").OUTCOME_FAILED, messages("grant").OUTCOME_ENFORCED),
             )
-        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "either revoke or bulk_revoke"):
-            list(self.follow())
 
     @pytest.mark.quick
     def test_a_wait_survives_the_death_of_the_leader(self):
@@ -386,8 +340,8 @@ class Barrier(unittest.TestCase):
             request_id = str(uuid.uuid4())
             gone, stays = self.begin(grant, node, request_id), self.begin(grant, node, request_id)
             end = messages("grants").EndRequest(request_id=request_id, grant_id=grant.id, reason="over")
-            stream = self.follow(node, timeout=60, revoke=end)
-            self.assertTrue(next(stream).committed)
+            request = messages("grants").RevokeAndFollowRequest(revoke=end)
+            stream = cluster.stub("operator", "Grants", node).RevokeAndFollow(request, timeout=60)
             self.waits(node, 3)
             gone.cancel()
             self.waits(node, 2)

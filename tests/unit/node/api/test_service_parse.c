@@ -39,7 +39,6 @@ static lapse_result parse_request(enum core_op op, int wait, uint32_t wait_ms, s
     lapse_v1_EndRequest message = {.wait = (lapse_v1_WaitLevel)wait, .wait_ms = wait_ms};
     struct lapse_error error = {0};
     strcpy(message.grant_id, some_id);
-    call->state.wait.is_followed = op == CORE_REVOKE_FOLLOW;
     lapse_result result = parse_revoke(call, &message, &error);
     expect(lapse_is_ok(result) || strstr(error.message, "wait") != NULL, "%s", error.message);
     *copy = *call;
@@ -60,7 +59,7 @@ Test(service_parse, the_wait_level_is_validated)
     expect_eq(parse_request(CORE_WRITE, -1, 0, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse_request(CORE_WRITE, 0, 5, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse_request(CORE_REVOKE_FOLLOW, 0, 5, &call).code, LAPSE_OK);
-    expect_eq(call.state.wait.level, ENFORCED, "a follower waits for the final outcome");
+    expect_eq(call.state.wait.level, ENFORCED, "RevokeAndFollow always waits");
 }
 
 Test(service_parse, a_bulk_revocation_carries_its_filter)

@@ -88,13 +88,6 @@ uint32_t core_call_roles(const struct core_call *call)
     return caller_roles;
 }
 
-void core_call_set_now(struct core_call *call, int64_t time_ms)
-{
-    call->epoch = store_epoch(store);
-    call->revision = store_revision(store);
-    call->time_ms = time_ms;
-}
-
 bool core_has_quorum(const struct core *any)
 {
     (void)any;
@@ -233,7 +226,6 @@ static struct core_call *new_call(enum core_op op, uint32_t wait, int64_t wait_m
     call->owner = answered;
     call->on_response = on_answered;
     call->state.wait.level = wait;
-    call->state.wait.is_followed = op == CORE_REVOKE_FOLLOW;
     call->state.wait.until_us = now_us + wait_ms * MS;
     return call;
 }
@@ -271,9 +263,9 @@ static struct lease_progress_point progress_point(const char *id, uint8_t level,
     return point;
 }
 
-static void report_progress(uint64_t barrier, struct lease_progress_point *points, uint32_t n, uint32_t omitted)
+static void report_progress(uint64_t barrier, struct lease_progress_point *points, uint32_t n)
 {
-    const struct lease_progress progress = {.barrier = barrier, .n = n, .omitted = omitted, .points = points};
+    const struct lease_progress progress = {.barrier = barrier, .n = n, .points = points};
     core_barriers_progress(&core, &progress);
     flush_barriers();
 }
@@ -442,7 +434,7 @@ Test(core_barrier, a_timeout_lists_the_pending_points)
     struct core_call *call = submit_revoke(outcome, ENFORCED, &answered);
     struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000),
                                             progress_point("edge-2", HAS_RECEIVED, 0)};
-    report_progress(outcome.revision, points, 2, 0);
+    report_progress(outcome.revision, points, 2);
     expect_leq(core_barriers_next_due_us(&core), call->state.wait.until_us);
     advance_time(999);
     expect_not(answered);
@@ -462,7 +454,7 @@ Test(core_barrier, all_have_received_before_their_receipts_are_committed)
     bool received_answered, enforced_answered;
     struct core_call *received = submit_revoke(outcome, RECEIVED, &received_answered);
     struct core_call *enforced = submit_revoke(outcome, ENFORCED, &enforced_answered);
-    report_progress(outcome.revision, NULL, 0, 0);
+    report_progress(outcome.revision, NULL, 0);
     advance_time(1);
     expect(received_answered);
     expect_not(enforced_answered);
@@ -490,7 +482,7 @@ Test(core_barrier, unnamed_points_are_counted)
         (void)snprintf(id, sizeof id, "edge-with-quite-a-long-name-%zu", i);
         points[i] = progress_point(id, WAITING, 0);
     }
-    report_progress(outcome.revision, points, ARRAY_LEN(points), 8);
+    report_progress(outcome.revision, points, ARRAY_LEN(points));
     advance_time(1000);
     expect_error(call, LAPSE_DEADLINE_EXCEEDED, "edge-with-quite-a-long-name-0, edge-with-quite-a-long-name-1, ");
     expect_error(call, LAPSE_DEADLINE_EXCEEDED, " and 15 more: see");
@@ -510,10 +502,10 @@ Test(core_barrier, received_is_reached_when_no_point_is_pending)
     struct core_call *strict = submit_revoke(outcome, ENFORCED, &strict_answered);
     struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000),
                                             progress_point("edge-2", HAS_RECEIVED, 0)};
-    report_progress(outcome.revision, points, 2, 0);
+    report_progress(outcome.revision, points, 2);
     expect_not(answered);
     points[0].level = HAS_RECEIVED;
-    report_progress(outcome.revision, points, 2, 0);
+    report_progress(outcome.revision, points, 2);
     expect(answered);
     expect_error(call, LAPSE_OK, "");
     expect_not(strict_answered);
@@ -593,113 +585,23 @@ Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
 
 /* --- RevokeAndFollow ---------------------------------------------------------------------------------------------- */
 
-struct counted {
-    uint32_t n;
-    uint32_t left_ms; /* The remaining wait that the first receipt reports. */
-};
-
-static bool count_receipt(pb_istream_t *stream, const pb_field_t *field, void **arg)
-{
-    struct counted *counted = *arg;
-    lapse_v1_Receipt receipt = lapse_v1_Receipt_init_zero;
-    (void)field;
-    expect(pb_decode(stream, lapse_v1_Receipt_fields, &receipt));
-    if (counted->n++ == 0)
-        counted->left_ms = receipt.left_ms;
-    return true;
-}
-
-static lapse_v1_RevokeProgress progress_of(const struct core_call *call, struct counted *counted)
-{
-    *counted = (struct counted){0};
-    lapse_v1_RevokeProgress message = {.receipts = {.funcs.decode = count_receipt, .arg = counted}};
-    expect(lapse_is_ok(proto_decode(lapse_v1_RevokeProgress_fields, buf_slice(&call->response), &message, NULL)));
-    return message;
-}
-
-static void ask_on(struct core_call *call, bool *answered)
-{
-    *answered = false;
-    call->op = CORE_FOLLOW;
-    call->error.code = LAPSE_OK;
-    buf_clear(&call->response);
-    core_barrier_wait(call);
-}
-
-Test(core_barrier, a_follower_receives_the_commit_then_changes_then_the_final_state)
-{
-    struct random_id one = point("edge-1"), two = point("edge-2");
-    struct store_outcome outcome = revoke_grant(active_grant());
-    struct counted counted;
-    bool answered;
-    struct core_call *call = new_call(CORE_REVOKE_FOLLOW, ENFORCED, 5000, &answered);
-    core_barrier_on_followed_revocation(call, &outcome);
-    expect(answered);
-    lapse_v1_RevokeProgress message = progress_of(call, &counted);
-    expect(message.committed && !message.last && !message.barrier.done);
-    expect_eq(message.barrier.points, 2);
-
-    ask_on(call, &answered);
-    expect_not(answered);
-    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000),
-                                            progress_point("edge-2", WAITING, 3000)};
-    report_progress(outcome.revision, points, 2, 0);
-    expect(answered);
-    message = progress_of(call, &counted);
-    expect(!message.committed && !message.last);
-    expect_eq(counted.n, 2);
-    expect_eq(counted.left_ms, 3000);
-
-    record_receipt(outcome.revision, one, RECEIPT_ENFORCED);
-    fail_session(outcome.revision, two, "no");
-    ask_on(call, &answered);
-    expect(answered);
-    expect(call->state.wait.is_last);
-    expect_error(call, LAPSE_ABORTED, "FAILED: edge-2: no");
-    message = progress_of(call, &counted);
-    expect(message.last && message.barrier.done);
-    expect_eq(counted.n, 1, "of those that are done only the one that is not ENFORCED");
-    core_call_free(call);
-}
-
-Test(core_barrier, a_follower_that_is_slow_gets_the_latest_state_and_a_fast_one_at_most_one_in_20_ms)
+Test(core_barrier, revoke_and_follow_responds_once_with_the_barrier_also_after_a_timeout)
 {
     point("edge-1");
-    struct store_outcome outcome = revoke_grant(active_grant());
-    struct counted counted;
+    const struct store_outcome outcome = revoke_grant(active_grant());
     bool answered;
-    struct core_call *call = new_call(CORE_REVOKE_FOLLOW, ENFORCED, 5000, &answered);
-    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000)};
+    struct core_call *call = new_call(CORE_REVOKE_FOLLOW, ENFORCED, 1000, &answered);
     core_barrier_on_followed_revocation(call, &outcome);
-    ask_on(call, &answered);
-    report_progress(outcome.revision, points, 1, 0);
+    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000)};
+    report_progress(outcome.revision, points, 1);
+    expect_not(answered);
+    advance_time(1000);
     expect(answered);
-
-    /* The client does not poll for a while. The updates that arrive meanwhile are merged into one. */
-    for (uint32_t left = 2900; left >= 2500; left -= 100) {
-        points[0].left_ms = left;
-        report_progress(outcome.revision, points, 1, 0);
-        advance_time(100);
-    }
-    ask_on(call, &answered);
-    expect(answered);
-    (void)progress_of(call, &counted);
-    expect_eq(counted.left_ms, 2400, "the remaining time minus the elapsed time is %u", counted.left_ms);
-
-    ask_on(call, &answered);
-    report_progress(outcome.revision, points, 1, 0);
-    expect_not(answered, "20 ms have not passed");
-    expect_leq(core_barriers_next_due_us(&core), now_us + 20 * MS);
-    advance_time(20);
-    expect(answered);
-
-    ask_on(call, &answered);
-    advance_time(5000);
-    expect(answered);
-    expect(call->state.wait.is_last);
-    expect_error(call, LAPSE_DEADLINE_EXCEEDED, "PENDING: ");
-    advance_time(10000);
-    expect_eq(follows, 0, "a barrier without waiters is no longer followed");
+    expect_error(call, LAPSE_DEADLINE_EXCEEDED, "not confirmed by edge-1");
+    lapse_v1_RevokeProgress message = lapse_v1_RevokeProgress_init_zero;
+    expect(lapse_is_ok(proto_decode(lapse_v1_RevokeProgress_fields, buf_slice(&call->response), &message, NULL)));
+    expect(message.last && message.barrier.id == outcome.revision && !message.barrier.done);
+    expect_eq(follows, 0);
     core_call_free(call);
 }
 
@@ -794,7 +696,7 @@ Test(core_barrier, G8_the_response_to_a_retry_is_built_in_a_turn_of_its_caller)
     } cases[] = {{CORE_WRITE, lapse_v1_WaitLevel_COMMITTED, core_barrier_on_mutation, LAPSE_OK},
                  {CORE_WRITE, ENFORCED, core_barrier_on_mutation, LAPSE_ABORTED},
                  {CORE_CHANGE, ENFORCED, core_barrier_on_change, LAPSE_ABORTED},
-                 {CORE_REVOKE_FOLLOW, ENFORCED, core_barrier_on_followed_revocation, LAPSE_OK}};
+                 {CORE_REVOKE_FOLLOW, ENFORCED, core_barrier_on_followed_revocation, LAPSE_ABORTED}};
     const struct random_id instance = point_that_ends("edge-1", TERMINATION_NONE);
     const struct store_outcome outcome = revoke_grant(active_grant());
     record_receipt(outcome.revision, instance, RECEIPT_ENFORCED);

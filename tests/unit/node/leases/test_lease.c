@@ -1076,7 +1076,7 @@ Test(lease, G10_restorable_received_is_not_reported_before_the_cluster_is_open)
 
 /* --- Progress ----------------------------------------------------------------------------------------------------- */
 
-Test(lease, a_barrier_follower_is_notified_of_missing_points_and_completion)
+Test(lease, a_barrier_follower_is_notified_of_missing_points_until_the_barrier_completes)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
     world_point(world, 1)->deaf = true;
@@ -1088,10 +1088,9 @@ Test(lease, a_barrier_follower_is_notified_of_missing_points_and_completion)
     expect(node->progress >= 1 && node->last_progress.n == 2 && node->first_level == LEASE_WAITING);
     expect_geq(world_wait(world, barrier, 10000), 0);
     world_run(world, 100);
-    expect(node->last_progress.done && node->last_progress.n == 2);
     uint32_t told = node->progress;
     world_run(world, 500);
-    expect_eq(node->progress, told, "once");
+    expect_eq(node->progress, told);
     lease_node_unfollow(node->node, barrier);
     finish_scenario(world);
 }

@@ -49,25 +49,13 @@ Test(convert_points, barriers_are_encoded_according_to_the_schema)
     struct listed listed = {messages, 3, sizeof messages[0], lapse_v1_Receipt_fields};
     for (int i = 0; i < 100; i++) {
         struct barrier barrier = some_barrier();
-        lapse_v1_RevokeProgress progress = {
-            .epoch = 7, .revision = 300, .time_ms = position.time_ms, .has_barrier = true, .committed = any(2)};
-        progress.last = !progress.committed;
-        progress.receipts = (pb_callback_t){.funcs.encode = write_listed, .arg = &listed};
-        fill_barrier(&barrier, &progress.barrier);
         lapse_v1_GetBarrierResponse got = {.epoch = 7, .revision = 300, .has_barrier = true};
-        got.barrier = progress.barrier;
-        got.receipts = progress.receipts;
+        fill_barrier(&barrier, &got.barrier);
+        got.receipts = (pb_callback_t){.funcs.encode = write_listed, .arg = &listed};
         got.omitted = any(3);
         struct receipt receipts[3];
         for (size_t k = 0; k < 3; k++)
             receipts[k] = some_receipt(&messages[k]);
-
-        expect(lapse_is_ok(PROTO_ENCODE(&by_hand, revoke_progress, PROTO_POINT(position), .barrier = &barrier)));
-        for (size_t k = 0; k < 3; k++)
-            expect(lapse_is_ok(PROTO_ENCODE_ITEM(&by_hand, receipt, API_FIELD_REVOKE_PROGRESS_RECEIPTS, &receipts[k])));
-        encode(lapse_v1_RevokeProgress_fields, &progress);
-        expect_same_bytes(
-            PROTO_ENCODE(&by_hand, revoke_progress, .committed = progress.committed, .last = progress.last));
 
         expect(
             lapse_is_ok(PROTO_ENCODE(&by_hand, get_barrier_response, PROTO_POSITION(position), .barrier = &barrier)));
@@ -81,7 +69,7 @@ Test(convert_points, barriers_are_encoded_according_to_the_schema)
                                                       .revision = 300,
                                                       .time_ms = position.time_ms,
                                                       .has_barrier = true,
-                                                      .barrier = progress.barrier,
+                                                      .barrier = got.barrier,
                                                       .replayed = true};
         encode(lapse_v1_BulkRevokeResponse_fields, &matching);
         expect_same_bytes(
