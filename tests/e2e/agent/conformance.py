@@ -13,12 +13,14 @@ Traefik and Envoy. Requires CAP_NET_ADMIN."""
 import contextlib
 import hashlib
 import itertools
+import json
 import queue
 import signal
 import socket
 import ssl
 import struct
 import threading
+import time
 import unittest
 import urllib.parse
 
@@ -174,6 +176,13 @@ def receives(connection, marker):
     return marker in received
 
 
+def is_stream_open(client, server):
+    """Returns whether an event that the application sends now reaches the client."""
+    with contextlib.suppress(ConnectionError):
+        server.sendall(b"data: open\n\n")
+    return receives(client, b"open")
+
+
 def require_proxies(*proxies):
     """Skips the test unless these proxies are installed and the agent can close their connections."""
     missing = [proxy.requirement() for proxy in proxies if proxy.version() < proxy.minimum_version]
@@ -204,9 +213,7 @@ class Bystander:
         return fetch(self.port, "/bystander/page", self.headers)[0]
 
     def is_stream_open(self):
-        with contextlib.suppress(ConnectionError):
-            self.server.sendall(b"data: open\n\n")
-        return receives(self.client, b"open")
+        return is_stream_open(self.client, self.server)
 
     def stop(self):
         self.is_stopping.set()
@@ -581,6 +588,65 @@ class Conformance:
 
     def test_a_revocation_succeeds_only_if_the_streams_are_closed(self):
         self.revoke_open_streams(lambda: None)
+
+    def open_stream_after_page(self, page, path):
+        """Requests a page and then an event stream on one HTTP/1.1 connection. Returns the sockets of the client and of
+        the application."""
+        client = self.enterContext(self.connect(self.proxy.port))
+        client.sendall(encode_http1(f"GET {page} HTTP/1.1", CREDENTIALS.items()))
+        with client.makefile("rb") as file:
+            self.assertIn(b" 200 ", file.readline())
+            read_http1_response(file)
+        client.sendall(encode_http1(f"GET {path} HTTP/1.1", CREDENTIALS.items()))
+        stream = client, self.enterContext(self.application.streams.get(timeout=harness.WAIT_TIMEOUT_S))
+        self.assertTrue(is_stream_open(*stream))
+        return stream
+
+    def test_G5_a_reused_connection_is_closed_with_the_grant_of_an_earlier_request(self):
+        page, path = f"/page/{next(self.numbers)}", f"/stream/{next(self.numbers)}"
+        grant, _ = self.proxy.grant(page), self.proxy.grant(path)
+        reused, bystander = self.open_stream_after_page(page, path), self.open_stream_after_page("/start", path)
+        self.end_access("oncall", "revoke", grant.id, "--reason", "done")
+        self.assertEqual(is_stream_open(*reused), not self.proxy.closes_streams)
+        self.assertTrue(is_stream_open(*bystander), "G11: this connection has not used the revoked grant")
+
+    def test_G5_a_late_check_does_not_detach_a_stream_from_its_grant(self):
+        """A client can reset a connection, and reconnect from the same port while a busy worker of the proxy still has
+        to check the earlier request. The test sends that check itself, so that it is always late."""
+        page, path = f"/page/{next(self.numbers)}", f"/stream/{next(self.numbers)}"
+        other, grant = self.proxy.grant(page), self.proxy.grant(path)
+        client, server = self.open_stream_after_page("/start", path)
+        check = {"subject": principal("dev1"), "resource": other.resource, "action": "get"}
+        check["connection"] = "{} {} {} {} HTTP/1.1".format(*client.getsockname(), *client.getpeername())
+        headers = {"Content-Type": "application/json"}
+        self.assertIn('"ALLOWS"', fetch(self.proxy.agent_port, "/v1/check", headers, "POST", json.dumps(check))[2])
+        self.end_access("oncall", "revoke", grant.id, "--reason", "done")
+        self.assertEqual(is_stream_open(client, server), not self.proxy.closes_streams)
+
+    def test_G11_an_extension_keeps_a_reused_connection_open(self):
+        path = f"/stream/{next(self.numbers)}"
+        self.proxy.grant(path)
+        for duration_ms in 3000, 12000, 48000:  # On a busy machine, the grant can expire before it is extended.
+            page = f"/page/{next(self.numbers)}"
+            grant = self.proxy.grant(page, duration_ms=duration_ms)
+            try:
+                stream = self.open_stream_after_page(page, path)
+                extend = "extend", grant.id, "--duration", "10m", "--reason", "more time", "--output", "id"
+                extension = self.cluster.output("dev1", *extend).strip()
+                self.cluster.lapse("oncall", "approve", extension)
+                self.proxy.grant(f"{page}/later")  # This waits until the agent has received the extension.
+            except (AssertionError, ConnectionError):
+                if time.time() < grant.deadline_ms / 1000 - 1:
+                    raise
+            if time.time() < grant.deadline_ms / 1000 - 1:
+                break
+        expired = harness.messages("grant").EXPIRED
+        eventually("it expires", lambda: self.cluster.grants("dev1", "Get", grant_id=grant.id).grant.state == expired)
+        # A revocation waits for all earlier terminations.
+        self.end_access("oncall", "revoke", self.proxy.grant(f"{page}/last").id, "--reason", "done")
+        self.assertTrue(is_stream_open(*stream))
+        self.end_access("oncall", "revoke", extension, "--reason", "done")
+        self.assertEqual(is_stream_open(*stream), not self.proxy.closes_streams)
 
     def open_multiplexed_streams(self, *paths):
         """Opens event streams on one HTTP/2 connection. Returns the client's socket, and the application's socket for

@@ -260,21 +260,6 @@ action = read
 
         self.both(check)
 
-    def test_a_connection_that_is_reused_belongs_to_its_latest_request(self):
-        def check(_, port):
-            (first, first_path), (second, second_path) = self.grant("page"), self.grant("page")
-            client = self.client(port)
-            self.assertEqual([client.page(first_path), client.page(second_path)], [200, 200])
-            self.revoke(first)
-            self.assertEqual(
-                [client.page(second_path), client.page(first_path), client.page(second_path)], [200, 403, 200]
-            )
-            self.revoke(second)
-            with self.assertRaises((OSError, IndexError), msg="its last request may still be in progress"):
-                client.page(second_path)
-
-        self.both(check)
-
     def test_the_last_use_of_a_counted_grant_receives_its_complete_response(self):
         def check(_, port):
             grant, path = self.grant("download", max_uses=1)
