@@ -294,6 +294,11 @@ static void print_progress(const struct lapse_barrier *barrier, const struct lap
     }
 }
 
+static bool is_unreadable(enum lapse_code query_code)
+{
+    return query_code == LAPSE_NOT_FOUND || query_code == LAPSE_PERMISSION_DENIED;
+}
+
 /* Polls the barrier `id` while it is pending and readable, and prints its progress whenever it has new receipts.
  * Returns the status of the last query. */
 static enum lapse_code poll_progress(struct cli_outcome *outcome, uint64_t id)
@@ -311,7 +316,7 @@ static enum lapse_code poll_progress(struct cli_outcome *outcome, uint64_t id)
             print_progress(barrier, view->receipts, view->n_receipts);
             n_printed = n_receipts;
         }
-        if (!is_pending(view) || code == LAPSE_NOT_FOUND || code == LAPSE_PERMISSION_DENIED)
+        if (!is_pending(view) || is_unreadable(code))
             break;
         (void)usleep(POLL_INTERVAL_MS * 1000);
     }
@@ -356,6 +361,8 @@ lapse_result outcome_show_progress(struct cli_outcome *outcome, struct lapse_mut
         const char *grant_id = done->barrier.grant_id;
         done->barrier = outcome->view.barrier;
         done->barrier.grant_id = grant_id;
+    } else if (is_unreadable(query_code)) {
+        result = lapse_fail(error, LAPSE_PERMISSION_DENIED, "cannot read revocation %" PRIu64, done->revision);
     } else {
         result = fail_progress(outcome, done->revision, query_code, error);
         outcome->failure = *error;

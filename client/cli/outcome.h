@@ -25,7 +25,8 @@ struct cli_outcome {
  * returns an exit code. */
 int outcome_begin(struct cli_outcome *outcome, struct cli *cli, const char **request_id);
 /* Prints the progress of a committed revocation on standard error, and polls its barrier if `is_required`. Returns the
- * same code and outcome as a call that has waited itself, and replaces `done->barrier` on success. */
+ * same code and outcome as a call that has waited itself, and replaces `done->barrier` on success. Returns
+ * PERMISSION_DENIED if the caller cannot read the barrier. */
 lapse_result outcome_show_progress(struct cli_outcome *outcome, struct lapse_mutation *done,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 /* Fills `done` from the barrier that `error` names, if the call has failed with the outcome FAILED or NOT_ENDED.

@@ -160,12 +160,28 @@ static void fetch_grant(struct revocation *revocation)
 }
 
 /* Stores the response in `revocation->done`. Also succeeds if the outcome is FAILED or NOT_ENDED. */
+/* Prints the progress of a committed revocation. A caller that may not read its barrier, such as a locked user, repeats
+ * the call with the same request ID instead, so that the node waits for the outcome. */
+static lapse_result await_with_progress(struct revocation *revocation, struct lapse_error *error)
+{
+    lapse_result result = outcome_show_progress(&revocation->outcome, &revocation->done, error);
+    if (result.code != LAPSE_PERMISSION_DENIED)
+        return result;
+    const bool was_replayed = revocation->done.replayed;
+    lapse_mutation_free(&revocation->done);
+    revocation->done = (struct lapse_mutation){0};
+    revocation->single.wait = revocation->bulk.wait = LAPSE_WAIT_ENFORCED;
+    result = call_revoke(revocation, error);
+    revocation->done.replayed = was_replayed;
+    return result;
+}
+
 static lapse_result send_revocation(struct revocation *revocation, struct lapse_error *error)
 {
     struct lapse_change change;
     lapse_result result = call_revoke(revocation, error);
     if (lapse_is_ok(result) && shows_progress(revocation->outcome.cli))
-        result = outcome_show_progress(&revocation->outcome, &revocation->done, error);
+        result = await_with_progress(revocation, error);
     if (!lapse_is_ok(result)) {
         if (!outcome_fetch(&revocation->outcome, error, &change))
             return result;

@@ -88,12 +88,14 @@ def test_progress_until_received_does_not_wait_for_the_sessions(cluster):
         cluster.lapse("operator", "barrier", grant.id, code=4)
 
 
-def test_G5_progress_is_pending_if_the_caller_cannot_read_the_barrier(cluster):
+@pytest.mark.parametrize("outcome", OUTCOMES)
+def test_G5_progress_has_the_same_exit_code_if_the_caller_cannot_read_the_barrier(cluster, outcome):
     """A locked user may still revoke their own grant, but may read nothing."""
-    with guarded_grant(cluster, "PENDING") as (grant, _):
+    with guarded_grant(cluster, outcome) as (grant, _):
+        timeout = "2s" if outcome == "PENDING" else f"{WAIT_TIMEOUT_S}s"
         cluster.lapse("operator", "lock", "subject", grant.subject, "--reason", "test", "--until", "committed")
         try:
-            assert "its progress is unknown" in cluster.output("dev1", "revoke", grant.id, "--progress", code=4)
+            cluster.lapse("dev1", "revoke", grant.id, "--progress", "--timeout", timeout, code=OUTCOMES[outcome][0])
         finally:
             cluster.lapse("operator", "unlock", f"subject:{grant.subject}")
 
