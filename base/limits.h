@@ -87,9 +87,9 @@
 #define LIMIT_POINTS_PER_PRINCIPAL 4096u
 /* Maximum length of an enforcement point's id. */
 #define LIMIT_POINT_ID 64
-/* Maximum number of resources in one catalog, which is the list of resources that a proxy or provisioner serves. */
+/* Maximum number of resources in one catalog, which is the list of resources that a proxy serves. */
 #define LIMIT_CATALOG_ENTRIES 8u
-/* Maximum number of actions that a proxy or provisioner can list for one resource in its catalog. */
+/* Maximum number of actions that a proxy can list for one resource in its catalog. */
 #define LIMIT_CATALOG_ACTIONS 16u
 /* Maximum length of the address at which clients reach the resource behind an enforcement point. */
 #define LIMIT_POINT_ADDRESS 256

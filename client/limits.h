@@ -34,11 +34,6 @@
 #define LIMIT_AGENT_IDLE_S 75u
 /* Maximum size of a datagram on the agent's local socket. A request with every field at its maximum length fits. */
 #define LIMIT_LOCAL_MESSAGE 4096u
-/* Maximum number of databases of one provisioner, each with its own thread and connection. It equals
- * LIMIT_SCOPE_PATTERNS, the maximum number of patterns in a scope. */
-#define LIMIT_PROVISIONER_DATABASES 8u
-/* Maximum length of a name at a database server. PostgreSQL allows 63 bytes and MariaDB 128. */
-#define LIMIT_PROVISIONER_NAME 128u
 /* Maximum length of a name at a PostgreSQL server. */
 #define LIMIT_DATABASE_NAME 63
 /* Maximum number of actions that map to a role in one database. */

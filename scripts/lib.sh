@@ -16,8 +16,8 @@ libraft_sha256=7e45b6f24f3671c9bfd5b146814493f87cb2e560712bd469c1f5969a4b94291a
 libraft_prefix=$root/build/libraft
 
 # The optional features of meson_options.txt. configure_minimal disables them in build/, so other builds enable them explicitly.
-no_integrations=(-D{console,proxy,provisioner,mcp,pam,probe}"=disabled")
-all_features=(-D{console,proxy,provisioner,mcp,pam,probe,postgresql,mariadb,systemd,bench}"=enabled")
+no_integrations=(-D{console,proxy,mcp,pam,probe}"=disabled")
+all_features=(-D{console,proxy,mcp,pam,probe,postgresql,systemd,bench}"=enabled")
 sanitizer_options=(-Dwerror=true -Dtests=enabled "${all_features[@]}" '-Db_sanitize=address,undefined' -Db_lundef=false -Doptimization=0)
 # These four checks take a fifth of the build time, and the address sanitizer finds most of the same faults. The build with clang includes them.
 gcc_sanitizer_args='-Dc_args=-g1 -fno-sanitize=alignment,null,object-size,pointer-overflow'
@@ -37,7 +37,7 @@ quick_test_packages=("${core_packages[@]}" bc libcriterion-dev openssl python3-g
 # The packages that a build of the core with all its features needs.
 core_build_packages=("${quick_test_packages[@]}" libsystemd-dev clang libclang-rt-dev git)
 # The packages that a complete build needs.
-packages=("${core_build_packages[@]}" libhttp-parser-dev libmariadb-dev libpam0g-dev libpq-dev)
+packages=("${core_build_packages[@]}" libhttp-parser-dev libpam0g-dev libpq-dev)
 # The packages that scripts/build-libraft needs.
 libraft_packages=(autoconf automake ca-certificates libtool make)
 # The packages that the tests of the core need. install_quietly prevents the servers in these packages from starting.

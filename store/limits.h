@@ -30,7 +30,7 @@
 #define LIMIT_POINT_CHANGES 4096u
 /* Maximum number of enforcement point ids that are reserved for a principal, with or without a registered instance. */
 #define LIMIT_POINT_OWNERS (2 * LIMIT_POINTS)
-/* Maximum number of catalogs. A catalog lists the resources that a proxy or provisioner serves. To list the resources
+/* Maximum number of catalogs. A catalog lists the resources that a proxy serves. To list the resources
  * that a user may request, a node reads all catalogs, which takes a few milliseconds. */
 #define LIMIT_CATALOGS 1024u
 /* Maximum number of open barriers. A further revocation takes effect, but its receipts are not tracked. */

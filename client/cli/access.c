@@ -386,8 +386,7 @@ static int parse_actions(struct cli_access *access, bool connects)
     if (access->n_actions > 0 || !connects) {
         const struct lapse_find_offer_args query = {access->resource, (const char *const *)access->actions,
                                                     access->n_actions, connects};
-        const int code = offers_check(access->cli, &query);
-        return code == CLI_OK ? offers_check_binding(access->cli, &query) : code;
+        return offers_check(access->cli, &query);
     }
     access->actions = mem_calloc(1, sizeof *access->actions);
     access->actions[access->n_actions++] = mem_calloc(1, LIMIT_ACTION + 1);
@@ -418,10 +417,7 @@ int access_begin(struct cli *cli, const char *resource, bool connects, struct cl
         result = request_grant(access, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    /* The check before the request reveals nothing to a caller who has only break-glass access. */
-    if (access->is_own && cli_given(cli, "break-glass"))
-        code = offers_check_binding(cli, &(struct lapse_find_offer_args){.grant_id = access->grant_id});
-    if (code == CLI_OK && !access->active)
+    if (!access->active)
         code = wait_for_decision(access);
     if (code == CLI_OK && !access_holds(access))
         code = CLI_DENIED;

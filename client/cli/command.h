@@ -222,7 +222,6 @@ extern const struct cli_command command_cluster_backup;
 extern const struct cli_command command_cluster_upgrade;
 extern const struct cli_command command_agent;
 extern const struct cli_command command_probe;
-extern const struct cli_command command_provisioner;
 extern const struct cli_command command_proxy;
 extern const struct cli_command command_mcp;
 extern const struct cli_command command_pki_init;

@@ -105,7 +105,6 @@ const struct cli_command *const cli_commands[] = {
 
     &command_agent,
     &command_proxy,
-    &command_provisioner,
     &command_mcp,
     &command_probe,
 

@@ -181,25 +181,6 @@ int offers_check(struct cli *cli, const struct lapse_find_offer_args *offer_quer
     return code;
 }
 
-int offers_check_binding(struct cli *cli, const struct lapse_find_offer_args *offer_query)
-{
-    struct lapse_offer_found found;
-    struct lapse_error error;
-    if (!lapse_is_ok(lapse_find_offer(cli->client, offer_query, cli->timeout_ms, &found, &error)))
-        return cli_exit_code(error.code) == CLI_UNAVAILABLE ? cli_fail(&error) : CLI_OK;
-    const bool ignores_bindings = found.ignores_bindings;
-    lapse_offer_found_free(&found);
-    if (!ignores_bindings)
-        return CLI_OK;
-    fputs("lapse: cannot get access: this command binds its grant to your certificate, but a provisioner enforces the "
-          "resource, and ignores "
-          "bound grants.\nThe program was not started. Get an unbound grant with `lapse request`, run the program, and "
-          "then "
-          "give the grant up with `lapse drop`.\n",
-          stderr);
-    return CLI_CONFLICT;
-}
-
 int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_ACTION + 1])
 {
     struct lapse_offer_found found;

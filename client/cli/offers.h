@@ -12,10 +12,6 @@ int offers_print(struct cli *cli);
  * enforcement point serves the requested access. The check is skipped with --yes or --break-glass. */
 int offers_check(struct cli *cli, const struct lapse_find_offer_args *offer_query);
 
-/* Checks that a grant with a binding could give the access. Prints any error and returns an exit code, which is
- * CLI_CONFLICT if only provisioners enforce the resource. No flag skips the check. */
-int offers_check_binding(struct cli *cli, const struct lapse_find_offer_args *offer_query);
-
 /* Prints a warning on standard error if the grant has not ended and no enforcement point covers its resource. Prints
  * nothing if the query fails. The query replaces cli_request_id. */
 void offers_warn_if_uncovered(struct cli *cli, const struct lapse_grant *grant);

@@ -1,4 +1,4 @@
-/* The --check, --check-config and --example flags, which lapse-agent, lapse-proxy and lapse-provisioner share. */
+/* The --check, --check-config and --example flags, which lapse-agent and lapse-proxy share. */
 #ifndef LAPSE_CLIENT_CLI_POINT_CHECK_H
 #define LAPSE_CLIENT_CLI_POINT_CHECK_H
 

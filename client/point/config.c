@@ -1,4 +1,4 @@
-/* Settings that the agent, the proxy and the provisioner share. */
+/* Settings that the agent, the proxy and the MCP gateway share. */
 #include "client/point/config.h"
 
 #include <arpa/inet.h>

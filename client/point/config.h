@@ -1,4 +1,4 @@
-/* Settings that the agent, the proxy and the provisioner share: the cluster connection, the enforcement point's ID,
+/* Settings that the agent, the proxy and the MCP gateway share: the cluster connection, the enforcement point's ID,
  * metrics and logging. Each program reads them from its own file, together with its own settings. */
 #ifndef LAPSE_CLIENT_POINT_CONFIG_H
 #define LAPSE_CLIENT_POINT_CONFIG_H

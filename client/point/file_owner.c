@@ -35,8 +35,7 @@ static bool set_file_system_ids(uid_t uid, gid_t gid)
     (void)setfsuid(uid);
     if ((gid_t)setfsgid(gid) != gid || (uid_t)setfsuid(uid) != uid || syscall(SYS_capget, &header, capabilities) != 0)
         return false;
-    /* Without CAP_SYS_PTRACE, a provisioner could no longer find the processes of its own programs in /proc. */
-    capabilities[0].effective |= CAP_TO_MASK(CAP_DAC_READ_SEARCH) | CAP_TO_MASK(CAP_SYS_PTRACE);
+    capabilities[0].effective |= CAP_TO_MASK(CAP_DAC_READ_SEARCH);
     return syscall(SYS_capset, &header, capabilities) == 0;
 }
 

@@ -11,7 +11,7 @@
 bool file_owner_differs(const char *state_directory);
 /* If file_owner_differs, gives every file and socket that this process creates from now on the directory's owner and
  * group. The process can still read all files, but writes only with that user's permissions. Call it before any thread
- * starts. Returns FAILED_PRECONDITION without CAP_SETUID, CAP_SETGID, CAP_DAC_READ_SEARCH or CAP_SYS_PTRACE. */
+ * starts. Returns FAILED_PRECONDITION without CAP_SETUID, CAP_SETGID or CAP_DAC_READ_SEARCH. */
 lapse_result file_owner_adopt(const char *state_directory, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

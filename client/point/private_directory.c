@@ -15,7 +15,7 @@ bool private_directory_create(const char *path)
     return true;
 }
 
-lapse_result private_directory_lock(const char *path, const char *program, int *lock, struct lapse_error *error)
+lapse_result private_directory_lock(const char *path, int *lock, struct lapse_error *error)
 {
     if (!private_directory_create(path))
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot create %s: %s", path,
@@ -30,8 +30,9 @@ lapse_result private_directory_lock(const char *path, const char *program, int *
         (void)close(fd);
     if (cause != EWOULDBLOCK)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", path, strerror(cause));
-    return lapse_fail(error, LAPSE_UNAVAILABLE,
-                      "point.state-directory: cannot lock %s: another %s is using it. Stop that %s, or use another "
-                      "directory and another point.id",
-                      path, program, program);
+    return lapse_fail(
+        error, LAPSE_UNAVAILABLE,
+        "point.state-directory: cannot lock %s: another agent is using it. Stop that agent, or use another "
+        "directory and another point.id",
+        path);
 }

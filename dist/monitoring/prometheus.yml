@@ -22,7 +22,7 @@ scrape_configs:
       - targets: [probe1.example.org:7483]
         labels: {cluster: production}
 
-  # Every agent, proxy, provisioner and MCP gateway. For `listen` and `allow` in [metrics], see
+  # Every agent, proxy and MCP gateway. For `listen` and `allow` in [metrics], see
   # docs/operations/monitoring.md.
   - job_name: lapse-points
     static_configs:

@@ -6,9 +6,7 @@
 #include "base/check.h"
 #include "node/core/core_internal.h"
 #include "proto/api/codec.h"
-#include "proto/lapse/v1/enforcement.pb.h"
 #include "proto/lapse/v1/grants.pb.h"
-#include "store/bindings.h"
 
 static void add_offer(void *arg, const struct offer *offer)
 {
@@ -36,21 +34,16 @@ void core_offers_find(struct core_call *call)
     const struct store *store = core_call_store(call);
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};
     const struct offer_query *query = &call->state.offer.query;
-    const uint32_t provisioner = lapse_v1_SupervisedUnit_UNIT_DATABASE_ACCOUNT;
     struct offer_result offers = {0};
     struct grant grant;
-    bool ignores_bindings = false;
     if (query->resource.len > 0) {
         store_find_offer(store, &previewer, call->time_ms, query, &offers);
-        ignores_bindings = store_offer_is_enforced_only_by(store, &previewer, call->time_ms, query, provisioner);
     } else if (store_get(store, call->state.offer.grant, &grant) && core_call_may_see(call, &grant)) {
         /* A grant that the caller may not read gets the same response as one that does not exist. */
         offers.uncovered = store_is_uncovered(store, grant.resource);
-        ignores_bindings = store_is_enforced_only_by(store, grant.resource, provisioner);
     }
     lapse_v1_FindOfferResponse message = {call->epoch, call->revision, call->time_ms, offers.missing};
     message.uncovered = offers.uncovered;
-    message.ignores_bindings = ignores_bindings;
     (void)snprintf(message.message, sizeof message.message, "%s", offers.message);
     for (; message.actions_count < offers.n_actions; message.actions_count++)
         CHECK(slice_to_cstr(offers.actions[message.actions_count], message.actions[message.actions_count],

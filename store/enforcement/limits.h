@@ -46,7 +46,7 @@
 #define LIMIT_POINT_OWNERS_PER_PRINCIPAL 1024u
 /* How long an enforcement point's id stays reserved for its principal while no point is registered with that id. */
 #define LIMIT_POINT_OWNED_MS (30LL * 24 * 3600 * 1000)
-/* Maximum number of catalogs of one principal. A catalog lists the resources that a proxy or provisioner serves. */
+/* Maximum number of catalogs of one principal. A catalog lists the resources that a proxy serves. */
 #define LIMIT_CATALOGS_PER_PRINCIPAL 128u
 /* Maximum number of barriers in which one command records the receipt of a deregistered enforcement point, from feature
  * level 2. Later commands record the remaining receipts. */

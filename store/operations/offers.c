@@ -13,7 +13,6 @@
 #include "base/suggest.h"
 #include "proto/model.h"
 #include "proto/policy/admin_roles.h"
-#include "store/bindings.h"
 #include "store/lookup/point_lookup.h"
 #include "store/operations/limits.h"
 
@@ -364,43 +363,4 @@ void store_find_offer(const struct store *store, const struct store_previewer *p
     }
     response->uncovered = is_uncovered(&search, query);
     free(search.served);
-}
-
-/* --- Bindings ----------------------------------------------------------------------------------------------------- */
-
-struct unit_search {
-    const struct store *store;
-    uint32_t unit;
-    bool is_found;
-};
-
-/* Returns false for a point with another unit, unless its scope is all resources. */
-static bool match_unit(void *arg, uint32_t item)
-{
-    struct unit_search *search = arg;
-    const struct point_item *point = points_at(&search->store->points, item);
-    const struct slice scope = store_string(search->store, point->scope);
-    search->is_found = search->is_found || point->supervised_units == search->unit;
-    return point->supervised_units == search->unit || is_all_resources(scope);
-}
-
-bool store_is_enforced_only_by(const struct store *store, struct slice resource, uint32_t unit)
-{
-    struct unit_search search = {.store = store, .unit = unit};
-    return points_visit_overlapping(&store->points, store->strings.chunks, resource, POINTS_BY_ID, match_unit,
-                                    &search) &&
-           search.is_found;
-}
-
-bool store_offer_is_enforced_only_by(const struct store *store, const struct store_previewer *previewer, int64_t now_ms,
-                                     const struct offer_query *query, uint32_t unit)
-{
-    struct slice actions = query->actions, action;
-    struct access_preview access_preview;
-    if (!scope_next(&actions, &action) || !store_is_enforced_only_by(store, query->resource, unit))
-        return false;
-    struct offer_search search = search_begin(store, previewer, now_ms);
-    const bool may_know = may_request(&search, query->resource, action, &access_preview);
-    free(search.served);
-    return may_know;
 }

@@ -55,7 +55,7 @@ class Contents(unittest.TestCase):
 
     def test_the_lgpl_sources_are_marked(self):
         marked = set(re.findall(r"(?m)^(\S+)=\S+ +yes ", (TREE / "SOURCES").read_text()))
-        self.assertLessEqual({"glibc", "gnutls28", "libmicrohttpd", "liburcu", "mariadb", "raft"}, marked)
+        self.assertLessEqual({"glibc", "gnutls28", "libmicrohttpd", "liburcu", "raft"}, marked)
         self.assertNotIn("zlib", marked)
         self.assertIn("GNU LESSER GENERAL PUBLIC LICENSE", (TREE / "licenses/common-licenses/LGPL-2.1").read_text())
 

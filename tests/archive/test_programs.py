@@ -23,8 +23,6 @@ from tests.integrations.mcp.gateway import Gateway, Raw
 from tests.integrations.console.console import Console
 from tests.support.harness import LAPSE, LONG_LEASES, eventually, run
 from tests.support.login_cluster import Issuer, LoginCluster, Person
-from tests.integrations.common.mariadb import Mariadb
-from tests.integrations.provisioner.provisioner import Provisioner
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -105,7 +103,7 @@ class Programs(unittest.TestCase):
         )
 
     def test_every_command_finds_its_executable(self):
-        for command in "agent", "mcp", "probe", "provisioner", "proxy":
+        for command in "agent", "mcp", "probe", "proxy":
             self.assertIn("[cluster]", run(LAPSE, command, "--example").stdout)
 
     def test_the_cluster_check_finds_lapsed_outside_the_path(self):
@@ -181,21 +179,3 @@ class Programs(unittest.TestCase):
     def test_the_openssl_configuration_of_a_newer_release_does_not_prevent_tls(self):
         with self.system_file("etc/ssl/openssl.cnf", (HERE / "openssl.cnf").read_text()):
             self.assertIn("user:dev1", self.cluster.output("dev1", "whoami"))
-
-    def test_the_provisioner_loads_the_bundled_mariadb_plugins(self):
-        server = self.enterContext(Mariadb(settings=["--plugin-load-add=auth_ed25519"]))
-        server.sql("CREATE USER lapse IDENTIFIED VIA ed25519 USING PASSWORD('secret')")
-        options = self.cluster.dir / "mariadb.cnf"
-        provisioner = Provisioner(
-            self.cluster,
-            "provisioner",
-            f"[database orders]\nkind = mariadb\nresource = db/prod/orders\nserver = {options}\n"
-            "role.read = orders_read\n",
-        )
-        for line, expected in ("", "client_ed25519 could not be loaded"), (
-            f"plugin-dir = {TREE}/lib/mariadb\n",
-            "GRANT PROCESS ON *.* TO 'lapse'",
-        ):
-            options.write_text(f"[lapse]\nsocket = {server.socket}\nuser = lapse\npassword = secret\n{line}")
-            options.chmod(0o600)
-            self.assertIn(expected, provisioner.check()[0])

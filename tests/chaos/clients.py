@@ -135,17 +135,18 @@ class Psql(postgres.Session):
         self.open("psql", "-XAtq", conninfo)
 
 
-class DatabaseAccess(Access):
+class ProxyAccess(Access):
     """A login that runs a long statement. It is open while pg_stat_activity lists its backend."""
+
+    needs_token = True
 
     def __init__(self, deployment, point, user):
         super().__init__(deployment, point, user)
         self.pids = []
 
     def open_session(self):
-        return any(map(self.log_in, self.list_conninfos()))
-
-    def log_in(self, conninfo):
+        port = self.point.listener.port
+        conninfo = f"host=127.0.0.1 port={port} user=read dbname=orders sslmode=require password={self.token}"
         try:
             psql = Psql(conninfo, self.resources)
         except REFUSED:
@@ -160,28 +161,6 @@ class DatabaseAccess(Access):
 
     def is_open(self):
         return bool(self.deployment.database.query_all("SELECT 1 FROM pg_stat_activity WHERE pid = ANY(%s)", self.pids))
-
-
-class ProxyAccess(DatabaseAccess):
-    needs_token = True
-
-    def list_conninfos(self):
-        port = self.point.listener.port
-        return [f"host=127.0.0.1 port={port} user=read dbname=orders sslmode=require password={self.token}"]
-
-
-class ProvisionedAccess(DatabaseAccess):
-    def __init__(self, deployment, point, user):
-        super().__init__(deployment, point, user)
-        self.resource = "db/prod/stock"
-        deployment.sql(f"CREATE ROLE {user} LOGIN")
-        self.resources.callback(deployment.sql, f"DROP ROLE {user}")
-
-    def list_conninfos(self):
-        """The user's name determines which server is tried first."""
-        conninfos = [server.conninfo(self.user, "stock") for server in self.deployment.database.servers]
-        first = ord(self.user[-1]) % len(conninfos)
-        return conninfos[first:] + conninfos[:first]
 
 
 class ToolAccess(Access):
@@ -238,6 +217,5 @@ ACCESS_BY_KIND = {
     "check-only": CheckedWebAccess,
     "Node.js": NodejsAccess,
     "proxy": ProxyAccess,
-    "provisioner": ProvisionedAccess,
     "gateway": ToolAccess,
 }

@@ -3,7 +3,6 @@ behind the points.
 
     client -> nginx + lapse agent (web1, web2) -> WebSocket echo server
     psql   -> lapse proxy                      -> PostgreSQL, database "postgres"
-    psql   ------------------------------------> PostgreSQL, database "stock"    <- lapse provisioner
     client -> lapse mcp                        -> MCP server, a child process for each session
 
 FullDeployment adds two standbys, containers and pods. A partition separates members from each other. Clients, the
@@ -24,18 +23,10 @@ from tests.integrations.mcp.gateway import Gateway
 from tests.support import network
 from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
 from tests.support.harness import LAPSE, Cluster, free_ports
-from tests.integrations.provisioner.provisioner import Provisioner
 from tests.support.proxies import Process, shipped, write_nginx
 from tests.support.streams import Application
 
 IDLE_GRANT_MS = 8 * 3600 * 1000
-PROVISIONED_SCHEMA = """
-CREATE ROLE stock_read; CREATE ROLE archive_read; CREATE ROLE lapse_provisioner LOGIN;
-GRANT pg_signal_backend, pg_read_all_stats TO lapse_provisioner;
-GRANT stock_read, archive_read TO lapse_provisioner WITH ADMIN OPTION;
-REVOKE CONNECT ON DATABASE stock FROM PUBLIC;
-GRANT CONNECT ON DATABASE stock TO lapse_provisioner, stock_read;
-"""
 
 
 class Member:
@@ -108,12 +99,11 @@ class Deployment:
         self.nodes = [Member(f"node{node.id}", "node", place, node) for node, place in zip(self.cluster.nodes, places)]
         self.database = self.create_database()
         self.server = self.database.servers[0]
-        for statements in (SCHEMA, "CREATE DATABASE stock", PROVISIONED_SCHEMA):
-            self.sql(statements)
+        self.sql(SCHEMA)
         self.dir.chmod(0o755)  # The workers of nginx run as another user.
         self.web_users = self.dir / "users"
         self.web_users.touch(0o644)
-        self.web_port, self.agent_port = free_ports(2)
+        self.web_port, self.archive_port, self.agent_port = free_ports(3)
         self.tool_server = peers.Server(self.dir)
         self.points = self.create_points()
         self.members = self.nodes + self.points
@@ -129,11 +119,8 @@ class Deployment:
     def create_points(self):
         self.agents = [self.create_agent(name) for name in self.agent_names]
         self.proxy = self.create_proxy("pg-proxy", **self.describe_servers())
-        self.provisioner = Member(
-            "pg-provisioner", "provisioner", self.network.add_host(), self.configure_provisioner("stock")
-        )
         self.gateway = self.create_gateway("tools")
-        return [*self.agents, self.proxy, self.provisioner, self.gateway]
+        return [*self.agents, self.proxy, self.gateway]
 
     def sql(self, statement, *parameters):
         """Runs a statement on the primary as the superuser, and returns the first column of its result."""
@@ -197,11 +184,18 @@ resource = {name}/${{path}}
 action = read
 """
 
+    def configure_agent(self, name, *sites):
+        """Writes the agent's file for the sites "web", which nginx serves, and "archive", which has no server. The file
+        takes effect at the next start."""
+        scopes = {"web": f"{name}/*", "archive": f"{name}-archive/*"}
+        ports = {"web": str(self.web_port), "archive": str(self.archive_port)}
+        settings = f"{self.format_nginx_settings(name)}[connections]\nports = {', '.join(map(ports.get, sites))}\n"
+        return self.write_agent_config(name, "\nscope = ".join(map(scopes.get, sites)), settings)
+
     def create_agent(self, name):
         place = self.network.add_host()
         self.start_nginx(name, place)
-        settings = f"{self.format_nginx_settings(name)}[connections]\nports = {self.web_port}\n"
-        config = self.write_agent_config(name, f"{name}/*", settings)
+        config = self.configure_agent(name, "web")
         return Member(name, "agent", place, Process(name, self.dir, LAPSE, "agent", "--config", config))
 
     def describe_servers(self):
@@ -215,21 +209,6 @@ action = read
         member.resource, member.listener = resource, proxy
         return member
 
-    def configure_provisioner(self, *databases):
-        """Writes the provisioner's file for the databases "stock" and "archive". The file takes effect at the next
-        start."""
-        servers = "".join(
-            f"{key} = {server.conninfo('lapse_provisioner', 'stock')}\n"
-            for key, server in zip(("server", "server.second", "server.third"), self.database.servers)
-        )
-        actions = {"stock": "read", "archive": "restore"}
-        sections = "".join(
-            f"[database {name}]\nkind = postgresql\nresource = db/prod/{name}\n{servers}"
-            f"role.{actions[name]} = {name}_read\n"
-            for name in databases
-        )
-        return Provisioner(self.cluster, "pg-provisioner", sections, self.lease_ms)
-
     def create_gateway(self, server_name):
         name, command = f"mcp-{server_name}", self.tool_server.command("old")
         settings = f"[access]\nrequests = no\n[point]\nstate-directory = {self.dir / f'{name}-state'}\n"
@@ -239,16 +218,12 @@ action = read
         member.resource, member.listener = f"mcp/{server_name}/*", gateway
         return member
 
-    def add_idle_grants(self, count, roles):
-        """Creates grants that are in the scope of every enforcement point. Their users have database accounts, and
-        never connect. The provisioner assigns a database role for the first `roles` grants, because the others have an
-        action that it does not map."""
+    def add_idle_grants(self, count):
+        """Creates grants that are in the scope of every enforcement point. Their users never connect."""
 
         def grant(number):
-            action = "read" if number < roles else "inspect"
-            self.cluster.request_active(None, IDLE_GRANT_MS, "*", f"user:staff{number}", [action])
+            self.cluster.request_active(None, IDLE_GRANT_MS, "*", f"user:staff{number}", ["read"])
 
-        self.sql("".join(f"CREATE ROLE staff{number} LOGIN;" for number in range(count)))
         with concurrent.futures.ThreadPoolExecutor(16) as pool:
             list(pool.map(grant, range(count)))
 

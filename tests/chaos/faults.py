@@ -139,31 +139,27 @@ class Faults:
 
     @contextlib.contextmanager
     def freeze_backends(self, point):
-        """Freezes the PostgreSQL backends of the point's current sessions, so that they cannot be terminated."""
-        database = {"proxy": "postgres", "provisioner": "stock"}[point.kind]
+        """Freezes the PostgreSQL backends of the proxy's current sessions, so that they cannot be terminated."""
         with self.timeline.span("fault", "freeze backends", [point]) as entry:
-            pids = self.deployment.database.query_all(
-                "SELECT pid FROM pg_stat_activity WHERE datname = %s AND wait_event = 'PgSleep'", database
-            )
+            pids = self.deployment.database.query_all("SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
             entry.detail = f"pids {pids}"
             with suspended(pids):
                 yield
 
     @contextlib.contextmanager
-    def change_scope(self):
-        """Restarts the provisioner with a configuration file that no longer lists its database. The final file
-        lists both databases, because the idle grants can cause an exposure for either."""
-        point = self.deployment.provisioner
+    def change_scope(self, agent):
+        """Kills the agent, and starts it with the scope and the port of another site. The final configuration has both
+        sites, because the idle grants can cause an exposure for either."""
 
-        def restart_with(*databases):
-            self.terminate(point, point.stop_signal)
-            self.deployment.configure_provisioner(*databases)
-            point.start()
+        def restart_with(number, *sites):
+            self.terminate(agent, number)
+            self.deployment.configure_agent(agent.name, *sites)
+            agent.start()
 
-        with self.controlling("change scope", [point]):
-            restart_with("archive")
+        with self.controlling("change scope", [agent]):
+            restart_with(signal.SIGKILL, "archive")
             yield
-            restart_with("stock", "archive")
+            restart_with(agent.stop_signal, "web", "archive")
 
     # --- Random faults ------------------------------------------------------------------------------------------------
 
@@ -190,8 +186,8 @@ class Faults:
             (2, self.restart_twice(point, random.uniform(0, 1))),
             (4, self.hand_over(random.choice(deployment.agents), random.choice([None, None, random.uniform(0, 0.3)]))),
             (2, self.freeze_container(point)),
-            (3, self.freeze_backends(random.choice([deployment.proxy, deployment.provisioner]))),
-            (0.5, self.change_scope()),
+            (3, self.freeze_backends(deployment.proxy)),
+            (0.5, self.change_scope(random.choice(deployment.agents))),
         ]
         weights, faults = zip(*choices)
         return random.choices(faults, weights)[0]

@@ -51,13 +51,6 @@ def parse_options():
         help="check G11: in each round only one node and one enforcement point fail, and the other points must keep "
         "valid access available; this requires spare CPU",
     )
-    parser.add_argument(
-        "--idle-roles",
-        type=int,
-        default=20,
-        metavar="COUNT",
-        help=f"how many of the {IDLE_GRANTS} idle grants get a database role from the provisioner (default: 20)",
-    )
     parser.add_argument("--keep", metavar="DIRECTORY", help="copy the whole timeline and all logs to this directory")
     options = parser.parse_args()
     if options.seed is None:
@@ -127,7 +120,7 @@ def play_campaign(run, options):
         number += 1
         seed = f"{options.seed}/{number}"
         if number == 2:
-            run.deployment.add_idle_grants(IDLE_GRANTS, options.idle_roles)
+            run.deployment.add_idle_grants(IDLE_GRANTS)
         if options.combined:
             play_round(
                 run, seed, [], points, procedure=combined.CombinedFaults(run, random.Random(seed), number).inject
@@ -172,7 +165,7 @@ def main(options):
     for violation in violations:
         print(f"FAILED at {violation.time:.3f} s: {violation}")
     if violations:
-        repeat = "--seed", options.seed, "--seconds", options.seconds, "--idle-roles", options.idle_roles
+        repeat = "--seed", options.seed, "--seconds", options.seconds
         print(
             f"The seed was {options.seed}. To repeat the run: {sandbox.command('tests.chaos.main', *repeat)}"
             f"{' --bystanders' if options.bystanders else ''}{' --combined' if options.combined else ''}"

@@ -16,10 +16,10 @@ class Operations:
     def list_all(self):
         """Maps the name of each operation to its function and the enforcement points whose sessions it affects."""
         deployment, partial = self.deployment, functools.partial
-        provisioner, local_proxy = deployment.provisioner, deployment.local_proxy
+        local_proxy = deployment.local_proxy
         operations = {
-            "switchover": (self.switch_over, [deployment.proxy, provisioner]),
-            "replica restart": (self.restart_replica, [local_proxy, provisioner]),
+            "switchover": (self.switch_over, [deployment.proxy]),
+            "replica restart": (self.restart_replica, [local_proxy]),
         }
         for name, function, point in (
             ("recreated proxy", self.recreate_container, local_proxy),

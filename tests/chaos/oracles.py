@@ -55,9 +55,7 @@ class Oracles:
     def check_deadline(self, access):
         """Checks G3: an access attempt that begins after the grant's deadline is refused."""
         time.sleep(max(0, access.expired_by - self.timeline.now()))
-        # PostgreSQL admits a provisioned user without a check, until the role is removed. `wait_closed` covers that
-        # removal.
-        if access.point.kind != "provisioner" and access.attempt():
+        if access.attempt():
             self.report(DEADLINE, f"a session of {access} was admitted after its deadline")
 
     def check_bystander(self, access):
@@ -174,8 +172,7 @@ class Oracles:
             return exposure["kind"] != "EXPOSURE_ABSENT" or self.approvals[access.grant] < int(exposure["id"])
         grants = {grant["grant_id"] for grant in exposure.get("grants", [])}
         is_named = access.grant in grants or session.get("subject") == f"user:{access.user}"
-        # The provisioner assigns a role, which counts as a session, whether or not the user logs in.
-        return is_named and (not session.get("id") or access.was_attempted or access.point.kind == "provisioner")
+        return is_named and (not session.get("id") or access.was_attempted)
 
     def check_attestations(self, deleted_pods, events):
         """Checks that evidence has resolved each exposure, unless the exposure belongs to a deleted pod. A sidecar that

@@ -94,7 +94,7 @@ class AtTheResource(Planted):
         self.assert_reported(oracles.DEADLINE, "after its deadline")
 
     def test_G11_a_session_of_a_bystander_that_is_terminated_is_reported(self):
-        for point in deployment.points[1:5]:
+        for point in deployment.points[1:4]:
             with self.subTest(point.kind):
                 access = self.visit.connect(self.visit.grant(point))
                 self.visit.revoke(access)

@@ -40,35 +40,39 @@ def freeze_container_during_call(run, visit):
 
 def lock_after_failed_revocation(run, visit):
     """A connection that cannot be terminated fails every command that covers it."""
-    provisioner = run.deployment.provisioner
-    access = visit.connect(visit.grant(provisioner))
-    with run.faults.freeze_backends(provisioner):
+    proxy = run.deployment.proxy
+    access = visit.connect(visit.grant(proxy))
+    with run.faults.freeze_backends(proxy):
         visit.revoke(access)
         visit.lock()
 
 
 def revoke_after_lease_expired(run, visit):
-    """A connection that cannot be terminated is still reported after the provisioner has registered again."""
-    provisioner, other_visit, later_visit = run.deployment.provisioner, Visit(run), Visit(run)
-    access = visit.connect(visit.grant(provisioner))
-    with run.faults.freeze_backends(provisioner):
-        with run.faults.freeze(provisioner):
-            other_visit.revoke(other_visit.grant(provisioner))  # Returns when the lease has expired.
-        later_visit.connect(later_visit.grant(provisioner))  # Returns when the provisioner has a new lease.
+    """A connection that cannot be terminated is still reported after the proxy has registered again."""
+    proxy, other_visit, later_visit = run.deployment.proxy, Visit(run), Visit(run)
+    access = visit.connect(visit.grant(proxy))
+    with run.faults.freeze_backends(proxy):
+        with run.faults.freeze(proxy):
+            other_visit.revoke(other_visit.grant(proxy))  # Returns when the lease has expired.
+        later_visit.connect(later_visit.grant(proxy))  # Returns when the proxy has a new lease.
         visit.revoke(access)
     other_visit.finish()
     later_visit.finish()
 
 
 def change_scope_with_open_session(run, visit):
-    """A provisioner that restarts with another scope does not resolve the exposure for the roles that its previous
-    process assigned."""
-    provisioner = run.deployment.provisioner
-    access = visit.connect(visit.grant(provisioner))
-    settled = provisioner.program.log().count("left by earlier processes")
-    with run.faults.change_scope():
-        provisioner.program.wait_settled(settled + 1)
+    """An agent that restarts with another scope does not resolve the exposure for the connections that its previous
+    process admitted."""
+    agent = run.deployment.agents[0]
+    access = visit.connect(visit.grant(agent))
+    cluster, starts = run.deployment.cluster, agent.program.log().count("deciding")
+    with run.faults.change_scope(agent):
+        eventually("the new process has its grants", lambda: agent.program.log().count("deciding") > starts)
+        # The receipt of this revocation follows the report of the new process's scan.
+        other = cluster.request_active(resource=f"{agent.name}-archive/page")
+        cluster.lapse("operator", "revoke", other.id, "--reason", "test", "--wait")
         visit.revoke(access)
+        assert access.is_open(), "the agent must not close a connection outside its scope"
 
 
 def lock_while_unrelated_agent_is_down(run, visit):

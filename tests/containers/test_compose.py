@@ -309,7 +309,7 @@ class Images(unittest.TestCase):
         self.assertEqual(sorted(file.name for file in tree.glob("usr/*bin/*")), ["lapse", "lapsed"])
         libraries = {file.name.partition(".so")[0] for file in tree.rglob("*.so*")}
         self.assertIn("libraft", libraries)
-        self.assertEqual(libraries & {"libpq", "libmariadb", "libpam", "libhttp_parser"}, set())
+        self.assertEqual(libraries & {"libpq", "libpam", "libhttp_parser"}, set())
 
     def test_setup_can_be_repeated_after_a_partial_failure(self):
         script = """chmod 0 /volumes/data3; create-cluster && exit 1

@@ -32,7 +32,6 @@ PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_FOR_THREADS = 17, 0x4206, 0x
 POINTS = {
     "agent": "scope = db/*\n[http]\nlisten = 127.0.0.1:{port}\n",
     "mcp": "[server]\nname = tools\nurl = http://127.0.0.1:1/mcp\n[agents]\nlisten = http://127.0.0.1:{port}\n",
-    "provisioner": "[database groups]\nkind = exec\nresource = groups/all\ncommand = /bin/true\nrole.read = reader\n",
     "proxy": "[proxy]\nlisten = 127.0.0.1:{port}\n[database shop]\nresource = sql/shop\nserver = "
     "unix:/nonexistent/.s.PGSQL.5432\ndatabase = shop\nrole.read = reader\n",
 }

@@ -11,7 +11,7 @@ import sys
 
 CORE = "node/lapsed", "client/lapse", "client/lapse-agent", "client/lapse-login", "client/liblapse.so"
 # Matches the file name, the linker option and the header directory of each library.
-LIBRARY = re.compile(r"(?:\blib|\s-l)(?:pq|mariadb|pam|http_parser)\b|/include/(?:postgresql|mariadb)\b")
+LIBRARY = re.compile(r"(?:\blib|\s-l)(?:pq|pam|http_parser)\b|/include/postgresql\b")
 INTEGRATIONS = "client/integrations/"
 
 

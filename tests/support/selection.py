@@ -12,7 +12,7 @@ INTEGRATION_TESTS = ROOT / "tests/integrations", ROOT / "tests/chaos"
 
 def lacks_an_integration():
     """Returns whether there is a build, and it lacks the program of an integration."""
-    return LAPSE.exists() and not all(map(is_built, ("console", "mcp", "probe", "provisioner", "proxy")))
+    return LAPSE.exists() and not all(map(is_built, ("console", "mcp", "probe", "proxy")))
 
 
 def pytest_ignore_collect(collection_path):

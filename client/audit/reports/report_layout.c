@@ -312,7 +312,7 @@ static void add_databases(struct layout *layout, const json_t *databases)
     layout_add(
         layout, BLOCK_PARAGRAPH, "%s",
         json_array_size(databases) == 0
-            ? "Unknown: no proxy or provisioner has reported a database scan."
+            ? "Unknown: no proxy has reported a database scan."
             : "Databases do not record when a privilege was granted. \"First seen\" is when a scan first found it.");
     json_array_foreach (databases, i, database) {
         const json_t *gone = audit_member(database, "removed");

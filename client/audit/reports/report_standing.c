@@ -1,4 +1,4 @@
-/* Reports standing access outside Lapse: the findings of proxies and provisioners in their databases, as of the end of
+/* Reports standing access outside Lapse: the findings of proxies in their databases, as of the end of
  * the period.
  *
  * A record contains only the changes and the resulting number of findings. The list is therefore rebuilt from all

@@ -1,4 +1,4 @@
-/* The flags and help of lapse agent, proxy and provisioner.
+/* The flags and help of lapse agent and lapse proxy.
  * Their code is in client/agent/ and client/integrations/. */
 #include "client/cli/command.h"
 
@@ -38,7 +38,7 @@ const struct cli_command command_agent = {
     .install_hint = INSTALL_PACKAGE("lapse-agent"),
 };
 
-static const struct cli_flag database_point_flags[] = {
+static const struct cli_flag proxy_flags[] = {
     {.name = "config", .value = "FILE", .kind = CLI_FILE, .help = "the configuration file"},
     {.name = "check-config", .kind = CLI_SWITCH, .help = "validate the configuration, then exit"},
     {
@@ -56,29 +56,6 @@ static const struct cli_flag database_point_flags[] = {
     },
     END,
 };
-EXAMPLES(provisioner_examples) = {
-    {
-        .what = "write an example configuration to a file",
-        .text = "lapse provisioner --example >provisioner.conf",
-        .as = "",
-    },
-    NO_EXAMPLES,
-};
-const struct cli_command command_provisioner = {
-    .name = "provisioner",
-    .operands = "",
-    .summary = "assign database roles when grants start, and remove them when grants end",
-    .details = "The provisioner is an enforcement point for PostgreSQL and MariaDB where a proxy cannot be used. It "
-               "supports any other system through a program that you write. When a grant ends, the provisioner "
-               "removes its role and terminates all of the subject's connections to that server. It runs until "
-               "SIGTERM, which leaves the roles unchanged. lapse-provisioner(5) describes the configuration.\n\n"
-               "With --check, the exit code is 1 if a check fails.",
-    .flags = database_point_flags,
-    .examples = provisioner_examples,
-    .run = OWN_EXECUTABLE,
-    .install_hint = INSTALL_INTEGRATION("provisioner"),
-};
-
 EXAMPLES(proxy_examples) = {
     {.what = "write an example configuration to a file", .text = "lapse proxy --example >proxy.conf", .as = ""},
     NO_EXAMPLES,
@@ -93,7 +70,7 @@ const struct cli_command command_proxy = {
                "sessions before it exits, and on SIGINT it terminates them. SIGHUP reloads the configuration and the "
                "certificates, and reopens the statement logs. lapse-proxy(5) describes the configuration.\n\n"
                "With --check, the exit code is 1 if a check fails.",
-    .flags = database_point_flags,
+    .flags = proxy_flags,
     .examples = proxy_examples,
     .run = OWN_EXECUTABLE,
     .install_hint = INSTALL_INTEGRATION("proxy"),

@@ -98,8 +98,7 @@ const struct cli_command command_run = {
                "The exit code is that of the program, or 128 plus the signal number if a signal terminated it. It is "
                "7 if a process continues to run as another user (sudo), and 9 if the program succeeded but the grant "
                "could not be released. If access is denied, the program does not run and the exit code is 2, or 10 if "
-               "the request ended in another way. It is also 10 if only a provisioner, which ignores bound grants, "
-               "enforces the resource.",
+               "the request ended in another way.",
     .flags = run_flags,
     .examples = run_examples,
     .run = cmd_run,

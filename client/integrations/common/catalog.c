@@ -8,8 +8,7 @@
 /* Retry interval after a refusal that only an operator can fix. */
 #define SLOW_RETRY_MS 60000
 
-_Static_assert(LIMIT_PROXY_DATABASES <= LIMIT_CATALOG_ENTRIES && LIMIT_PROVISIONER_DATABASES <= LIMIT_CATALOG_ENTRIES &&
-                   LIMIT_DATABASE_ROLES <= LIMIT_CATALOG_ACTIONS,
+_Static_assert(LIMIT_PROXY_DATABASES <= LIMIT_CATALOG_ENTRIES && LIMIT_DATABASE_ROLES <= LIMIT_CATALOG_ACTIONS,
                "a catalog must have capacity for all databases and roles of a point");
 
 void point_catalog_add(struct point_catalog *catalog, const char *resource, const struct database_role *roles,

@@ -1,4 +1,4 @@
-/* Sends the cluster the catalog of resources that a proxy or provisioner serves (docs/design/enforcement.md#catalogs).
+/* Sends the cluster the catalog of resources that a proxy serves (docs/design/enforcement.md#catalogs).
  * Access decisions never wait for it.
  *
  *   due --the guard is deciding--> sent --accepted--> stored --a reload, or the guard stops deciding--> due

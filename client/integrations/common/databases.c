@@ -22,8 +22,8 @@ lapse_result databases_get(const struct databases *databases, const char *name, 
         return lapse_ok();
     if (*databases->n == databases->n_max)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "too many databases; the limit is %u, so run a second %s for the others", databases->n_max,
-                          databases->program);
+                          "too many databases; the limit is %u, so run a second proxy for the others",
+                          databases->n_max);
     if (*name == '\0' || strlen(name) > databases->name_max)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a database name must be 1 to %u bytes long",
                           databases->name_max);

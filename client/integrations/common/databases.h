@@ -1,4 +1,4 @@
-/* Parses the [database NAME] sections that the proxy's and the provisioner's files both have. Each section names a
+/* Parses the [database NAME] sections of the proxy's configuration file. Each section names a
  * resource and maps each action to a role on the server. Error messages state the accepted values. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_COMMON_DATABASES_H
 #define LAPSE_CLIENT_INTEGRATIONS_COMMON_DATABASES_H
@@ -6,15 +6,14 @@
 #include "client/limits.h"
 #include "client/point/config.h"
 
-/* The setting role.ACTION = NAME. A subject that may perform the action is given this server role, or runs as it. */
+/* The setting role.ACTION = NAME. A subject that may perform the action runs as this server role. */
 struct database_role {
     char action[LIMIT_ACTION + 1];
-    char name[LIMIT_PROVISIONER_NAME + 1];
+    char name[LIMIT_DATABASE_NAME + 1];
 };
 
 /* All [database NAME] sections of a file. */
 struct databases {
-    const char *program; /* Name of the program that owns the file. */
     const struct setting *table;
     void *first; /* Array with one struct per section. Each struct starts with the name. */
     size_t size; /* Size of one element of `first`. */

@@ -1,4 +1,4 @@
-# The code that the proxy, the provisioner and the prober share.
+# The code that the proxy uses for databases, partly with the prober.
 database_deps = [point_dep, client_dep, postgres_dep, pq_dep]
 database_dep = declare_dependency(dependencies: database_deps, link_with: static_library('lapse-database',
   files(

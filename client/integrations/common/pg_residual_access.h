@@ -10,8 +10,6 @@
 /* Lists each standby of this server that is not in $1, an array of addresses and names, as "walreceiver (10.0.0.7)". A
  * standby can have its own standbys, so run the query there too. */
 extern const char pg_other_standbys[];
-/* Lists all standbys of this server in the same way. Two further columns have each standby's name and address. */
-extern const char pg_standbys[];
 /* Lists each prepared transaction whose owner is in $1, an array of roles, as "'order 4711' of orders_read in the
  * database orders". After SET ROLE, that role is the owner. Only the owner and superusers can roll the transaction
  * back, from within its database. */

@@ -6,7 +6,7 @@
 #include "client/point/config.h"
 #include "client/integrations/probe/limits.h"
 
-enum probe_kind { PROBE_HTTP, PROBE_POSTGRESQL, PROBE_MARIADB, PROBE_EXEC, PROBE_SSH, PROBE_SUDO };
+enum probe_kind { PROBE_HTTP, PROBE_POSTGRESQL, PROBE_EXEC, PROBE_SSH, PROBE_SUDO };
 extern const char *const probe_kinds[];
 
 /* The setting bypass.NAME = TARGET. It names another access path that must not work without a grant. */
@@ -20,7 +20,7 @@ struct probe_target {
     uint32_t line; /* The line of the section's first setting in the file. */
     enum probe_kind kind;
     char resource[LIMIT_RESOURCE + 1], action[LIMIT_ACTION + 1];
-    char address[AGENT_PATH_SIZE]; /* a URL, a conninfo, an option file with its group, or a program's arguments */
+    char address[AGENT_PATH_SIZE]; /* a URL, a conninfo, or a program's arguments */
     struct probe_bypass bypasses[LIMIT_PROBE_BYPASSES];
     uint32_t n_bypasses;
     char refused[128]; /* A string that identifies a denial by Lapse, or "" for the kind's default. */
@@ -31,7 +31,7 @@ struct probe_target {
     uint32_t n_headers;
     char ca_file[AGENT_PATH_SIZE];
     uint32_t status;
-    /* postgresql, mariadb */
+    /* postgresql */
     char query[AGENT_PATH_SIZE];
 };
 

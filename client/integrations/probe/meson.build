@@ -1,4 +1,4 @@
-probe_deps = [database_dep, http1_dep, http_client_dep, mariadb_dep, notify_dep]
+probe_deps = [database_dep, http1_dep, http_client_dep, notify_dep]
 probe_dep = declare_dependency(dependencies: probe_deps, link_with: static_library('lapse-probe',
   files(
     'config.c',
@@ -10,7 +10,6 @@ probe_dep = declare_dependency(dependencies: probe_deps, link_with: static_libra
     'target.c',
   ),
   features['postgresql'] ? files('postgresql.c') : [],
-  features['mariadb'] ? files('mariadb.c') : [],
   c_args: features['postgresql'] ? '-DLAPSE_POSTGRESQL' : [],
   implicit_include_directories: false, dependencies: probe_deps))
 

@@ -1,4 +1,4 @@
-/* Probes PostgreSQL through libpq, behind `lapse proxy` or with roles from `lapse provisioner`. */
+/* Probes PostgreSQL through libpq, behind `lapse proxy`. */
 #include <libpq-fe.h>
 #include <poll.h>
 #include <stdio.h>
@@ -8,9 +8,8 @@
 #include "client/integrations/common/pg_receive.h"
 #include "client/integrations/probe/target.h"
 
-/* The proxy's denial messages, and the server's errors for an account without the role. */
-static const char *const refusals[] = {"no access to ", "your access has ended", "permission denied",
-                                       "is not permitted to log in", NULL};
+/* The proxy's denial messages. */
+static const char *const refusals[] = {"no access to ", "your access has ended", NULL};
 
 /* The first key of the advisory lock is "Laps". The second identifies this prober and target. */
 #define LOCK "1281454195, hashtext('%s %s')"

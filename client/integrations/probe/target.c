@@ -10,9 +10,6 @@ const struct probe_driver *probe_driver_of(enum probe_kind kind)
 #ifdef LAPSE_POSTGRESQL
         [PROBE_POSTGRESQL] = &probe_driver_postgresql,
 #endif
-#ifdef LAPSE_MARIADB
-        [PROBE_MARIADB] = &probe_driver_mariadb,
-#endif
         [PROBE_EXEC] = &probe_driver_exec,
         [PROBE_SSH] = &probe_driver_exec,
         [PROBE_SUDO] = &probe_driver_exec,

@@ -1,4 +1,4 @@
-/* A probe target, as seen by a client. Each kind uses a real client: http.c, postgresql.c, mariadb.c and exec.c.
+/* A probe target, as seen by a client. Each kind uses a real client: http.c, postgresql.c and exec.c.
  *
  * A call blocks for at most the target's timeout. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROBE_TARGET_H
@@ -48,7 +48,7 @@ struct probe_driver {
     enum probe_stream (*read_stream)(struct probe_connection *client);
 };
 
-extern const struct probe_driver probe_driver_http, probe_driver_postgresql, probe_driver_mariadb, probe_driver_exec;
+extern const struct probe_driver probe_driver_http, probe_driver_postgresql, probe_driver_exec;
 const struct probe_driver *probe_driver_of(enum probe_kind kind);
 
 /* Fills `response` with the result and the message, reduced to one line. The kinds use this. */

@@ -50,16 +50,3 @@ bool guard_missed_locks_deny(const struct lapse_guard *guard, const struct guard
     return missed->dropped_revision > revision ||
            (missed->lifted != NULL && guard_locks_deny_after(missed->lifted, query, revision));
 }
-
-bool guard_has_missed_lock(struct lapse_guard *guard, const struct lapse_guard_query *query)
-{
-    struct guard_canonical_query canonical;
-    pthread_mutex_lock(&guard->lock);
-    guard_read_begin();
-    const struct guard_view *view = guard_view(guard);
-    const bool is_denied = guard_canonicalize_query(view, query, &canonical) &&
-                           guard_missed_locks_deny(guard, view, &canonical.query, (struct guard_position){0});
-    guard_read_end();
-    pthread_mutex_unlock(&guard->lock);
-    return is_denied;
-}

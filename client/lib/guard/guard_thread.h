@@ -11,11 +11,9 @@ struct handover_guard;
 struct guard_traits {
     bool is_confined;          /* The point's work cannot outlive its container. */
     uint32_t supervised_units; /* A set of enum lapse_supervised_unit. */
-    /* Disables aggregates (guard_exposures.h), because a successor's scan reads the description of each exposure. */
-    bool lists_each_session;
-    bool starts_sessions;     /* A session can follow a use even if the point registers with LAPSE_TERMINATION_NONE. */
-    bool defers_registration; /* The guard stays in the state STARTING until guard_register is called. */
-    bool never_adopts;        /* A scan terminates all sessions that it finds, so it needs no lifted locks. */
+    bool starts_sessions;      /* A session can follow a use even if the point registers with LAPSE_TERMINATION_NONE. */
+    bool defers_registration;  /* The guard stays in the state STARTING until guard_register is called. */
+    bool never_adopts;         /* A scan terminates all sessions that it finds, so it needs no lifted locks. */
     /* The state to inherit, or NULL (guard_handover.h). It requires `defers_registration`, and is copied. */
     const struct handover_guard *predecessor;
 };
@@ -37,9 +35,6 @@ void guard_register(struct lapse_guard *guard);
 lapse_result guard_session_begin_since(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                        struct guard_position admitted, struct lapse_guard_decision *decision,
                                        struct lapse_guard_session **session, struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns true if an earlier process's sessions for this query must be terminated, because that process may have missed
- * a lock that has been lifted since. Call it during a scan, on any thread. */
-bool guard_has_missed_lock(struct lapse_guard *guard, const struct lapse_guard_query *query);
 /* Keeps this guard from exhausting the session's grant until the session is closed. Call it for a session that starts
  * before its use is consumed. Any thread may call this function. */
 void guard_session_retain_grant(struct lapse_guard_session *session);

@@ -13,7 +13,7 @@ from tests.support.harness import LAPSE, is_built
 
 pytestmark = pytest.mark.no_sanitizer
 
-INTEGRATIONS = "console", "mcp", "probe", "provisioner", "proxy"
+INTEGRATIONS = "console", "mcp", "probe", "proxy"
 COMMANDS = "agent", "login", *filter(is_built, INTEGRATIONS)
 
 
@@ -27,7 +27,7 @@ def loaded_libraries(name):
 
 class Executables(unittest.TestCase):
     def test_each_executable_loads_only_the_large_libraries_that_it_uses(self):
-        large = {"curl", "mariadb", "microhttpd", "pq", "systemd"}
+        large = {"curl", "microhttpd", "pq", "systemd"}
         self.assertIn("ssl", loaded_libraries("lapse"))
         self.assertEqual(
             loaded_libraries("lapse") & large, set(), "a libcurl function may be missing in client/cli/curl_loader.c"
@@ -46,7 +46,6 @@ class Executables(unittest.TestCase):
         for prefix, owner in {
             "mcp_": "lapse-mcp",
             "pg_": "lapse-proxy",
-            "provisioner_run": "lapse-provisioner",
             "cmd_revoke": "lapse",
         }.items():
             if LAPSE.with_name(owner).exists():

@@ -262,7 +262,7 @@ every_example_works() {
         [[ $user == - ]] && user=dev1
         [[ $code == - ]] && continue
         # In a build of the core, the example of an integration reports that its program is missing.
-        if [[ $text =~ ^lapse\ (mcp|probe|provisioner|proxy)\  && ! -x $lapse-${BASH_REMATCH[1]} ]]; then code=1; fi
+        if [[ $text =~ ^lapse\ (mcp|probe|proxy)\  && ! -x $lapse-${BASH_REMATCH[1]} ]]; then code=1; fi
         expect "$code" "example as $user: $text" as "$user" bash -ec "$text"
         [[ $state != REVIEW ]] || as operator lapse policy remove emergency --last --reason "the next example" >/dev/null
     done < <(lapse help --examples)

@@ -132,7 +132,7 @@ class Reports(unittest.TestCase):
         self.assertIn("crash-probe[1]: crashed with SIGABRT", report)
 
     def test_every_program_reports_its_version_and_build_id(self):
-        commands = "agent", "console", "login", "mcp", "probe", "provisioner", "proxy"
+        commands = "agent", "console", "login", "mcp", "probe", "proxy"
         programs = LAPSED, LAPSE, *(LAPSE.with_name(f"lapse-{name}") for name in commands if is_built(name))
         version = run(LAPSED, "--version").stdout.split()[1]
         for program, number in zip(programs, 2 * [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP]):

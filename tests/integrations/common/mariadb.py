@@ -76,11 +76,6 @@ class Mariadb:
             self.__exit__(*sys.exc_info())
             raise
 
-    def restart(self):
-        self.process.terminate()
-        self.process.wait(harness.WAIT_TIMEOUT_S)
-        self.__enter__()
-
     def _responds(self):
         assert self.process.poll() is None, f"MariaDB exited {self.process.returncode}:\n{self.log_path.read_text()}"
         return self.query("root", "SELECT 1").returncode == 0
@@ -114,16 +109,3 @@ class Mariadb:
         done = self.query("root", text)
         assert done.returncode == 0, f"{text}: {done.stderr}"
         return done.stdout.strip()
-
-    def begin(self, user, sql):
-        """Starts a client that runs the SQL in the background, and returns its process."""
-        return subprocess.Popen(
-            self.client(user, sql),
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-
-    def connections(self, user):
-        return self.sql(f"SELECT COUNT(*) FROM information_schema.processlist WHERE user = '{user}'")

@@ -345,22 +345,33 @@ class Probe(Client):
     alarm."""
 
     name = "probe"
+    TARGET_SCRIPT = """
+    while read -r line; do
+      case $(curl --silent --output /dev/null --write-out '%{http_code}' --user probe:pw "127.0.0.1:$1/probe") in
+      200) echo "$line" ;;
+      403) exit 77 ;;
+      *) exit 1 ;;
+      esac
+    done"""
 
     def __init__(self, deployment):
         super().__init__(deployment)
-        deployment.sql("CREATE ROLE probe LOGIN")
-        # The target is a Unix socket, so the probe's only TCP connections are to nodes.
+        agent, script = deployment.agents[0], deployment.dir / "probe-target"
+        with open(deployment.web_users, "a") as users:
+            users.write("probe:{PLAIN}pw\n")
+        script.write_text(self.TARGET_SCRIPT)
+        # The script runs in the agent's network namespace, so the probe's only TCP connections are to nodes.
         target = {
-            "kind": "postgresql",
-            "resource": "db/prod/stock",
+            "kind": "exec",
+            "resource": f"{agent.name}/probe",
             "action": "read",
-            "server": deployment.server.conninfo("probe", "stock"),
+            "command": " ".join(map(str, [*agent.place.command, "sh", script, deployment.web_port])),
             "bound": "no",
             "access-ms": 600_000,
             "timeout-ms": 60_000,
             "pause-ms": 200,
         }
-        self.prober = Prober(self.cluster, {"stock": target}, interval_s=600)
+        self.prober = Prober(self.cluster, {"web": target}, interval_s=600)
 
     def start(self):
         self.prober.log_path.unlink(missing_ok=True)
@@ -523,7 +534,6 @@ def start_clients(deployment):
     points = {
         "agent": deployment.agents[0],
         "proxy": deployment.proxy,
-        "provisioner": deployment.provisioner,
         "MCP gateway": deployment.gateway,
     }
     return [

@@ -20,7 +20,7 @@ LAPSE_POSTGRES_BIN=$(dirname "$(realpath "$(command -v postgres)")")
 export LAPSE_POSTGRES_BIN LAPSE_BUILD=$build
 
 # The tutorial's test is omitted, because it follows the instructions for Debian's packages.
-[ $# -gt 0 ] || set -- postgres_setups connect drivers proxy proxy_attacks proxy_proof proxy_outage proxy_recovery provisioner \
+[ $# -gt 0 ] || set -- postgres_setups connect drivers proxy proxy_attacks proxy_proof proxy_outage proxy_recovery \
   proxy_locks proxy_statements standing.OnPostgresql probe_databases.BehindTheProxy
 failed=()
 for name in "$@"; do

@@ -13,7 +13,7 @@ from tests.support.harness import ROOT
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.long]
 
-INTEGRATIONS = "console", "proxy", "provisioner", "mcp", "pam", "probe"
+INTEGRATIONS = "console", "proxy", "mcp", "pam", "probe"
 
 
 def run(*command, **environment):
@@ -42,11 +42,6 @@ class MinimalBuildTest(unittest.TestCase):
         check("meson", "configure", self.build_dir, *options)
         check("ninja", "-C", self.build_dir)
 
-    def write_example(self, command, kind):
-        config = self.dir / f"{command}.conf"
-        config.write_text(re.sub(r"(?m)^kind = .*", f"kind = {kind}", run(self.lapse, command, "--example").stdout))
-        return config
-
     def assert_rejected(self, result, option):
         self.assertNotEqual(result.returncode, 0, result.stdout)
         self.assertIn(option, result.stdout)
@@ -70,14 +65,13 @@ class MinimalBuildTest(unittest.TestCase):
             *filter(pathlib.Path.is_file, self.lapse.parent.glob("lapse-*")),
         ).stdout
         self.assertIn("libuv", libraries)
-        self.assertNotRegex(libraries, "libsystemd|libmariadb|libpam|libpq|libhttp_parser")
+        self.assertNotRegex(libraries, "libsystemd|libpam|libpq|libhttp_parser")
 
     def test_a_configuration_for_a_missing_database_client_is_rejected(self):
-        self.build("provisioner", "probe")
-        for command, kind in ("provisioner", "mariadb"), ("probe", "mariadb"), ("probe", "postgresql"):
-            with self.subTest(command=command, kind=kind):
-                result = run(self.lapse, command, "--config", self.write_example(command, kind))
-                self.assert_rejected(result, f"-D{kind}=enabled")
+        self.build("probe")
+        config = self.dir / "probe.conf"
+        config.write_text(re.sub(r"(?m)^kind = .*", "kind = postgresql", run(self.lapse, "probe", "--example").stdout))
+        self.assert_rejected(run(self.lapse, "probe", "--config", config), "-Dpostgresql=enabled")
 
     def test_a_node_that_systemd_expects_notifications_from_does_not_start(self):
         self.build()

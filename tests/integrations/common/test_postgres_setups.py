@@ -16,7 +16,6 @@ from tests.integrations.proxy.database_proxy import RESOURCE, Proxy, ProxyCase
 from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, run
 from tests.integrations.common.postgres import TRUST, Postgres, major_version
 from tests.integrations.probe.prober import NOT_KNOWN, RIGHT, Prober
-from tests.integrations.provisioner.provisioner import Provisioner
 
 VERSION_3_0 = 3 << 16
 
@@ -252,19 +251,6 @@ class Setups(ProxyCase):
         assert_fixable(
             lambda: self.check(Proxy(self, "managed", server=f"unix:{managed.socket}", database="orders")), 1
         )
-
-        as_admin(
-            documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner")
-            + "; CREATE ROLE dev1 LOGIN; GRANT orders_read TO dev1, admin"
-        )
-        provisioner = Provisioner(
-            self.cluster,
-            "managed-provisioner",
-            f"[database orders]\nkind = postgresql\nresource = db/managed/orders\n"
-            f"server = {managed.conninfo('lapse_provisioner', 'orders')}\nrole.read = orders_read\n"
-            "role.write = orders_write\n",
-        )
-        assert_fixable(lambda: provisioner.check()[::-1], 2)
 
     def test_a_bypass_route_is_closed_only_if_every_address_rejects_the_prober(self):
         (closed,) = free_ports(1)

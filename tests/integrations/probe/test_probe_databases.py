@@ -1,5 +1,5 @@
-"""Tests `lapse probe` against real databases: through `lapse proxy`, with roles from `lapse provisioner`, and through a
-pooler that leaves statements running."""
+"""Tests `lapse probe` against real databases: through `lapse proxy`, and through a pooler that leaves statements
+running."""
 
 import json
 import shutil
@@ -11,7 +11,6 @@ import urllib.request
 
 import pytest
 
-from tests.integrations.provisioner.mariadb_case import OnMariadb
 from tests.integrations.proxy.database_proxy import RESOURCE, ProxyCase
 from tests.support.harness import (
     LAPSE,
@@ -23,7 +22,6 @@ from tests.support.harness import (
     postgres_programs,
     rounds,
 )
-from tests.integrations.common.mariadb import is_installed
 from tests.integrations.common.postgres import TRUST, Postgres, private_directory, unprivileged
 from tests.integrations.probe.prober import FAULT, NOT_KNOWN, RIGHT, Prober
 from tests.support.proxies import Process, fetch
@@ -223,34 +221,3 @@ class BehindAPooler(ProbeAssertions, unittest.TestCase):
             "orders: FAULT: a statement is still running on the server after its grant was revoked or expired",
             orders=probe_target,
         )
-
-
-@unittest.skipUnless(is_installed(), "MariaDB is not installed: install mariadb-server")
-class ProbeOnMariadb(ProbeAssertions, OnMariadb):
-    def test_role_without_a_grant_is_detected(self):
-        self.server.sql("CREATE USER probe ACCOUNT LOCK")
-        options = self.cluster.dir / "probe.cnf"
-        options.write_text(f"[lapse]\nsocket = {self.server.socket}\nuser = probe\n")
-        probe_target = {
-            "kind": "mariadb",
-            "resource": self.resource,
-            "action": "read",
-            "server": options,
-            "query": "SELECT COUNT(*) FROM orders.lines",
-        }
-        with open(options, "a") as groups:
-            groups.write(
-                f"[closed]\nhost = 127.0.0.1\nport = {free_ports(1)[0]}\n[nameless]\nsocket = {self.server.socket}\n"
-                "user = nameless\npassword = x\n"
-            )
-        self.assert_finds(
-            RIGHT, stock=probe_target | {"bypass.port": f"{options} closed", "bypass.account": f"{options} nameless"}
-        )
-        self.assert_finds(
-            NOT_KNOWN,
-            "cannot verify that the route typo is closed",
-            typo=probe_target | {"bypass.typo": f"{options} clsoed"},
-        )
-        self.raises_no_alarm(stock=probe_target)
-        self.server.sql("ALTER USER probe ACCOUNT UNLOCK; GRANT SELECT ON orders.* TO probe")
-        self.assert_finds(FAULT, "stock: FAULT: the target is accessible without a grant", stock=probe_target)

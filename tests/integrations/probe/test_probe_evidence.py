@@ -141,26 +141,20 @@ class Evidence(unittest.TestCase):
             self.assertIn(f"{name}: INCONCLUSIVE: cannot verify that the route other is closed", output)
 
     def test_a_mistyped_database_route_is_inconclusive(self):
-        """Both client libraries connect elsewhere, and the port that they use by default is closed."""
-        port, options = free_ports(1)[0], self.cluster.dir / "routes.cnf"
-        options.write_text(f"[lapse]\nhost = localhost\nport = {port}\nsocket = {self.cluster.dir}/mistyped.sock\n")
-        routes = {"postgresql": ("db1.example.org:5432", f"host=127.0.0.1 port={port}"), "mariadb": (options, options)}
-        targets = {
-            kind: {
-                "kind": kind,
-                "resource": f"db/{kind}",
-                "action": "read",
-                "server": server,
-                "bypass.direct": route,
-                "bound": "no",
-                "timeout-ms": 500,
-            }
-            for kind, (route, server) in routes.items()
+        """libpq connects elsewhere, and the port that it uses by default is closed."""
+        (port,) = free_ports(1)
+        target = {
+            "kind": "postgresql",
+            "resource": "db/orders",
+            "action": "read",
+            "server": f"host=127.0.0.1 port={port}",
+            "bypass.direct": "db1.example.org:5432",
+            "bound": "no",
+            "timeout-ms": 500,
         }
-        _, output = Prober(self.cluster, targets).once(env=os.environ | {"PGHOST": "127.0.0.1", "PGPORT": str(port)})
-        for kind in routes:
-            with self.subTest(kind):
-                self.assertIn(f"{kind}: INCONCLUSIVE: cannot verify that the route direct is closed", output)
+        environment = os.environ | {"PGHOST": "127.0.0.1", "PGPORT": str(port)}
+        _, output = Prober(self.cluster, {"orders": target}).once(env=environment)
+        self.assertIn("orders: INCONCLUSIVE: cannot verify that the route direct is closed", output)
 
     def test_an_open_response_that_continues_after_a_confirmed_revocation_is_a_fault(self):
         code, output = Prober(self.cluster, {"leak": self.target(LeakingPoint, "leak")}).once()

@@ -106,14 +106,6 @@ class TutorialTest(unittest.TestCase):
         self.ask_and_connect()
         self.use_other_clients()
         self.reader.assert_all_commands_ran()
-        self.add_the_identity_of_a_provisioner()
-
-    def add_the_identity_of_a_provisioner(self):
-        run("useradd", "--system", "lapse-provisioner")
-        block = documents.blocks(PAGE, "bash", "### Start the provisioner")[1].replace("example.org", "dev.lapse")
-        for command in documents.commands(block.partition("lapse provisioner --example")[0]):
-            self.reader.shell("operator", command)
-        self.assertIn("/provisioner/", run("openssl", "x509", "-text", "-in", "/etc/lapse/provisioner.pem").stdout)
 
     def install(self):
         reader = self.reader

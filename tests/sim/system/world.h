@@ -83,8 +83,8 @@ enum point_kind {
     POINT_RELAY, /* Only forwards data, so no work continues while its process is dead or frozen. */
     POINT_PROXY, /* Connections die with its process, but a statement at the server runs until it is cancelled. */
     POINT_AGENT, /* Connections belong to another program and outlive the agent. The agent's next process finds them. */
-    /* Creates a role for each active grant. Roles outlive the provisioner's process and never expire by themselves. */
-    POINT_PROVISIONER,
+    /* A custom guard that creates a role for each active grant. Roles outlive its process and never expire. */
+    POINT_CUSTOM,
     POINT_GATEWAY, /* Forwards tool calls to a server, which it can only ask to stop. */
     POINT_CHECKER, /* Only answers access checks, and cannot terminate sessions. */
     POINT_KINDS
@@ -143,6 +143,7 @@ struct access {
     struct known_session *session;   /* Its latest session; NULL if it was never admitted. */
     struct known_grant *grant;       /* The grant under which it runs; changes when the session moves. */
     const struct known_login *login; /* The login that was presented, or NULL. */
+    bool has_own_key;                /* It presents a key that no login and no other access has. */
     /* The access has a running statement, which the server continues without further traffic through the proxy. */
     bool has_statement;
     int64_t opened_us;

@@ -1,4 +1,4 @@
-// The Standing access page: privileges that database accounts have outside Lapse, as reported by proxies and provisioners.
+// The Standing access page: privileges that database accounts have outside Lapse, as reported by proxies.
 //
 // Only a recent, complete scan without unexpected findings is green. Names come from the database, so render them with shown().
 
@@ -45,7 +45,7 @@ export function Standing() {
       response &&
       scans.length === 0 &&
       html`
-      <${Empty} icon="standing" title="No scans">No proxy or provisioner has reported a database scan.<//>`
+      <${Empty} icon="standing" title="No scans">No proxy has reported a database scan.<//>`
     }
     <ul class="cards">${scans.map(scan => html`<${Database} key=${scan.name} scan=${scan} />`)}</ul>
     ${more}

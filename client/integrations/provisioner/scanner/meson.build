@@ -1,5 +1,5 @@
 # The scanner for standing access, which the proxy also uses.
-scanner_deps = [database_dep, mariadb_dep]
+scanner_deps = [database_dep]
 scanner_dep = declare_dependency(dependencies: scanner_deps, link_with: static_library('lapse-scanner',
   files(
     'findings.c',
@@ -7,5 +7,4 @@ scanner_dep = declare_dependency(dependencies: scanner_deps, link_with: static_l
     'scan.c',
     'scanner.c',
   ),
-  features['mariadb'] ? files('mariadb.c') : [],
   implicit_include_directories: false, dependencies: scanner_deps))

@@ -145,7 +145,7 @@ static lapse_result await_result(PGconn *connection, int sent, PGresult **rows, 
 lapse_result standing_scan_postgresql(PGconn *connection, const struct standing_own *own,
                                       struct scanner_findings *findings, struct lapse_error *error)
 {
-    char roles[LIMIT_DATABASE_ROLES * (LIMIT_PROVISIONER_NAME + 1) + 1] = "", sql[12288], most[16], *end = roles;
+    char roles[LIMIT_DATABASE_ROLES * (LIMIT_DATABASE_NAME + 1) + 1] = "", sql[12288], most[16], *end = roles;
     PGresult *rows = NULL;
     for (uint32_t i = 0; i < own->n_roles; i++)
         end = stpcpy(stpcpy(end, i == 0 ? "" : "\n"), own->roles[i].name);

@@ -22,11 +22,4 @@ struct pg_conn; /* PGconn */
 lapse_result standing_scan_postgresql(struct pg_conn *connection, const struct standing_own *own,
                                       struct scanner_findings *findings, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* MariaDB does not record who granted a role. The caller therefore uses standing_add_manual_grant() to list the
- * accounts that got one of Lapse's roles from another source. `by_hand` starts empty. */
-struct st_mysql; /* MYSQL */
-lapse_result standing_add_manual_grant(struct buf *by_hand, const char *account, const char *role) LAPSE_MUST_USE;
-lapse_result standing_scan_mariadb(struct st_mysql *connection, const struct standing_own *own, struct slice by_hand,
-                                   struct scanner_findings *findings, struct lapse_error *error) LAPSE_MUST_USE;
-
 #endif

@@ -3,7 +3,6 @@
     web      an agent for programs that close their own connections
     host     an agent for PAM
     orders   a database proxy
-    billing  a provisioner, with its own database server
     tickets  an MCP gateway for a server with a URL
     files    an MCP gateway that starts its server
 
@@ -22,7 +21,6 @@ import unittest.mock
 
 from tests.integrations.common.postgres import Postgres
 from tests.integrations.mcp.gateway import INITIALIZE, Raw
-from tests.integrations.provisioner.provisioner import Provisioner
 from tests.integrations.proxy.database_proxy import SCHEMA, Proxy
 from tests.support.harness import (
     FAKETIME,
@@ -54,11 +52,6 @@ RULE = {
     "max_duration": "2h",
     "approval": {"automatic": True},
 }
-BILLING_SCHEMA = """
-CREATE ROLE billing_read; CREATE ROLE dev1 LOGIN; CREATE ROLE lapse_provisioner LOGIN;
-GRANT pg_signal_backend, pg_read_all_stats TO lapse_provisioner;
-GRANT billing_read TO lapse_provisioner WITH ADMIN OPTION;
-"""
 
 
 def wrong_clock(offset):
@@ -148,9 +141,8 @@ class Deployment(contextlib.ExitStack):
     def start_points(self):
         self.mount(self.dir / "sessions", "1m")
         self.mount(self.dir / "statements", "4m")
-        self.orders, self.billing = self.enter_context(Postgres()), self.enter_context(Postgres())
+        self.orders = self.enter_context(Postgres())
         self.orders.sql(SCHEMA)
-        self.billing.sql(BILLING_SCHEMA)
         self.tickets = TicketServer()
         self.tickets.start()
         self.callback(self.tickets.stop)
@@ -167,7 +159,6 @@ class Deployment(contextlib.ExitStack):
         local = f"[local]\nlisten = unix:{self.dir}/local.sock\nstate = {self.dir}/sessions"
         self.add_point("host", "agent", f"scope = host/*\ntermination = sessions\n{local}")
         self.add_proxy()
-        self.add_provisioner()
         self.add_gateway("tickets", f"url = http://127.0.0.1:{self.tickets.port}/\nsecret-file = {self.dir}/secret")
         self.add_gateway("files", "", "--", self.files_command)
         self.wait_ready()
@@ -210,16 +201,6 @@ class Deployment(contextlib.ExitStack):
             point=f"state-directory = {self.dir}/orders.state",
             statements=self.dir / "statements/orders.jsonl",
         ).start()
-
-    def add_provisioner(self):
-        (metrics_port,) = free_ports(1)
-        settings = (
-            f"state-directory = {self.dir}/billing.state\n[metrics]\nlisten = 127.0.0.1:{metrics_port}\n"
-            "[database billing]\nkind = postgresql\nresource = db/prod/billing\n"
-            f"server = {self.billing.conninfo('lapse_provisioner')}\nrole.read = billing_read\n"
-        )
-        self.points["billing"] = Provisioner(self.cluster, "billing", settings, LEASE_MS).start()
-        self.points["billing"].metrics_port = metrics_port
 
     def probe(self, name, path):
         """Returns the status and the body of a point's /readyz or /healthz."""

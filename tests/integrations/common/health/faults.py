@@ -209,12 +209,6 @@ def reject_session_roles(deployment):
     deployment.orders.sql("ALTER ROLE orders_read LOGIN; ALTER ROLE orders_write LOGIN")
 
 
-def revoke_admin_option(deployment):
-    deployment.billing.sql("REVOKE ADMIN OPTION FOR billing_read FROM lapse_provisioner")
-    yield
-    deployment.billing.sql("GRANT billing_read TO lapse_provisioner WITH ADMIN OPTION")
-
-
 def rotate_secret(deployment):
     with deployment.granted("mcp/tickets/*", "call") as grant:
         deployment.tickets.secret += "-rotated"
@@ -254,15 +248,14 @@ def expired_role(name, member, role):
     return Fault(name, (expire_role, member, role), finding, alerts=(general_alert("role_expired"),))
 
 
-ALL_POINTS = "web", "host", "orders", "billing", "tickets", "files"
+ALL_POINTS = "web", "host", "orders", "tickets", "files"
 
 RESOURCE_FAULTS = [
     cannot_serve("pam-directory-full", (fill_directory, "sessions"), "host", "No space left"),
     cannot_serve("proxy-log-full", (fill_directory, "statements"), "orders", "statement log is low on space"),
     cannot_serve("proxy-control-role-rejected", (reject_control_role,), "orders", "pg_hba.conf rejects"),
     cannot_serve("proxy-session-roles-rejected", (reject_session_roles,), "orders", "not permitted to log in"),
-    cannot_serve("provisioner-server-down", (stop_server, "billing"), "billing", "connection to server"),
-    cannot_serve("provisioner-cannot-grant", (revoke_admin_option,), "billing", "cannot grant the role billing_read"),
+    cannot_serve("proxy-server-down", (stop_server, "orders"), "orders", "connection to server"),
     cannot_serve("gateway-server-down", (stop_server, "tickets"), "tickets", "cannot reach the MCP server"),
     cannot_serve("gateway-secret-rejected", (rotate_secret,), "tickets", "HTTP 401"),
     cannot_serve("gateway-command-missing", (remove_command,), "files", "files-server is missing"),
@@ -271,7 +264,6 @@ RESOURCE_FAULTS = [
 FAULTS = [
     frozen("agent", "web"),
     frozen("proxy", "orders"),
-    frozen("provisioner", "billing"),
     frozen("gateway", "tickets"),
     Fault(
         "frozen-agent-with-exposure",

@@ -21,7 +21,7 @@ def deployment():
 
 def mark_slow(fault):
     """A fault that only a periodic probe detects takes up to 20 s."""
-    is_slow = fault.name in ("provisioner-server-down", "gateway-server-down")
+    is_slow = fault.name == "gateway-server-down"
     return pytest.param(fault, id=fault.name, marks=[pytest.mark.long] * is_slow)
 
 
@@ -86,12 +86,6 @@ def test_an_ai_agent_whose_calls_fail_leaves_the_gateway_ready(deployment):
             assert deployment.initialize_mcp("tickets", grant, client="faulty").result is None
 
         assert_ready_through_two_probes(deployment, "tickets", fail, lambda: deployment.tickets.n_pings)
-
-
-def test_a_user_without_an_account_leaves_the_provisioner_ready(deployment):
-    with deployment.granted("db/prod/billing", user="dev2"):
-        eventually("the grant fails", lambda: "cannot apply a grant" in deployment.points["billing"].log())
-        deployment.wait_ready()
 
 
 def test_a_gateway_reports_a_server_that_exits_at_startup_only_if_it_does_so_for_two_ai_agents(deployment):

@@ -103,7 +103,7 @@ class Exposures(Pages):
 
         def reopen(method, fails):
             operator.go("standing")
-            operator.sees("No proxy or provisioner has reported")
+            operator.sees("No proxy has reported")
             operator.browser.execute_script(BREAK_METHOD, method, fails)
             operator.go("cluster")
 

@@ -462,7 +462,7 @@ class Access(Pages):
 
         auditor = self.visitor(cluster, "auditor")
         auditor.go("standing")
-        auditor.sees("No proxy or provisioner has reported")
+        auditor.sees("No proxy has reported")
         scanned("billing", problem="could not look: PostgreSQL: connection refused")
         auditor.sees("Unknown", "could not look", "Last complete scan: never")
         auditor.go("")

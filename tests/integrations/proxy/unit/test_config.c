@@ -1,3 +1,4 @@
+#include "client/integrations/common/server_locations.h"
 #include "client/integrations/proxy/config.h"
 #include "tests/unit/client/config_file.h"
 
@@ -111,4 +112,19 @@ Test(proxy_config, the_manual_page_names_every_setting)
     (void)fclose(stream);
     assert_in_manual(page, HEAD "rolle = x\n" ORDERS);
     assert_in_manual(page, HEAD ORDERS "rolle = x\n");
+}
+
+Test(proxy_config, locations_beyond_the_limit_become_a_hash_of_all_of_them)
+{
+    struct server_locations locations[2] = {{0}};
+    for (size_t i = 0; i < ARRAY_LEN(locations); i++) {
+        server_locations_add(&locations[i], "db/a", "db1", NULL, "role", i == 0 ? "read" : "write");
+        for (uint32_t j = 0; j < LIMIT_LOCATIONS / 16; j++)
+            server_locations_add(&locations[i], "db/a", "db1", NULL, "role", "other");
+        server_locations_fit(&locations[i]);
+        expect_eq(locations[i].n, 1);
+    }
+    expect(strcmp(locations[0].items[0].name, locations[1].items[0].name) != 0);
+    server_locations_free(&locations[0]);
+    server_locations_free(&locations[1]);
 }

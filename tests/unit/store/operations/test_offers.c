@@ -5,7 +5,6 @@
 #include <time.h>
 
 #include "base/check.h"
-#include "store/bindings.h"
 #include "store/enforcement/limits.h"
 #include "store/state/apply.h"
 #include "store/state/internal.h"
@@ -140,31 +139,6 @@ Test(store_offers, a_resource_without_a_point_is_reported_only_to_a_caller_who_m
     expect(!is_uncovered(store, "user:req1", "web/*"));
     expect(!is_uncovered(store, "user:req2", "web/shp/orders"));
     expect(!is_uncovered(store, "user:req1", "queue/orders"));
-    points_finish(store);
-}
-
-static bool is_enforced_only_by(const struct store *store, const char *caller, const char *resource, uint32_t unit)
-{
-    return store_offer_is_enforced_only_by(store, &(struct store_previewer){slice_str(caller)}, store_time_ms(store),
-                                           &(struct offer_query){slice_str(resource), slice_str("read")}, unit);
-}
-
-Test(store_offers, the_only_kind_of_point_of_a_resource_is_reported_only_to_a_caller_who_may_request_it)
-{
-    const uint32_t unit = 16;
-    struct policy_rule rule = governed_rule("reading", "db/*");
-    rule.requesters.items[0] = slice_str("user:req1");
-    governed_step(&rule, 1, "");
-    struct store *store = store_with_proxy(&rule, 1, "db/*");
-    struct command provisioner = sent_by(OTHER, fixture_register("provisioner", 2, ORDERS " db/prod/stock"));
-    provisioner.register_point.supervised_units = unit;
-    must_apply(store, points_bind(OTHER, ROLE_ENFORCER, ""));
-    must_apply(store, provisioner);
-    start_point(store, OTHER, "agent", 3, "*");
-    expect(is_enforced_only_by(store, "user:req1", "db/prod/stock", unit));
-    expect(!is_enforced_only_by(store, "user:req2", "db/prod/stock", unit));
-    expect(!is_enforced_only_by(store, "user:req1", ORDERS, unit), "a proxy also serves it");
-    expect(!is_enforced_only_by(store, "user:req1", "db/prod/other", unit));
     points_finish(store);
 }
 

@@ -62,7 +62,7 @@ Test(use_gaps, never_used_requires_a_report_from_each_point_until_the_grant_ends
     expect_says(gaps_with(build_point(NOW - HOUR), 0), active, "edge-1 has not reported since");
 }
 
-Test(use_gaps, an_old_point_or_a_provisioner_provides_no_usage_data)
+Test(use_gaps, a_point_that_does_not_report_all_use_provides_no_usage_data)
 {
     expect_says(gaps_with(build_point(0), 0), expired, "edge-1 has not declared that it reports all use");
     expect_says(gaps_with(build_point(0), 12 * HOUR), active, "edge-1 has not declared that it reports all use");

@@ -1,5 +1,5 @@
-"""Tests the scan for standing access (access that Lapse did not grant) on real servers: the findings that the proxy and
-the provisioner report, the accounts that they ignore, and their report when a scan fails."""
+"""Tests the proxy's scan for standing access (access that Lapse did not grant) on a real server: the findings that it
+reports, the accounts that it ignores, and its report when a scan fails."""
 
 import contextlib
 import json
@@ -16,15 +16,13 @@ from tests.support.harness import (
     Cluster,
     assert_conventional,
     eventually,
-    free_ports,
     postgres_programs,
     principal,
     refused,
 )
-from tests.integrations.common.mariadb import Mariadb, is_installed
-from tests.integrations.common.postgres import Postgres
-from tests.integrations.provisioner.provisioner import Provisioner
-from tests.support.proxies import Process, fetch
+from tests.integrations.common.postgres import Postgres, Session
+from tests.integrations.proxy.database_proxy import Proxy
+from tests.support.proxies import fetch
 
 cluster = None
 
@@ -67,48 +65,6 @@ def reported(resource, *args):
         for entry in json.loads(report("--output", "json", *args))["database_scans"]
         if entry["resource"] == resource
     )
-
-
-class WithAPoint(unittest.TestCase):
-    maxDiff = None
-
-    def start(self, point):
-        self.point = point.start()
-        self.addCleanup(point.stop)
-
-    def wait_for_findings(self, wanted):
-        """Repeats the scan until the cluster has exactly this list of findings, marked as complete."""
-        self.point.send(signal.SIGHUP)
-        try:
-            eventually(
-                "the cluster has the expected findings",
-                lambda: (scan := scan_of(self.resource))
-                and not scan.problem
-                and not scan.more
-                and lines(self.resource) == set(wanted),
-            )
-        except AssertionError:
-            self.assertEqual(
-                (lines(self.resource), getattr(scan_of(self.resource), "problem", None)), (set(wanted), "")
-            )
-            raise
-
-    def wait_for_problem(self, words):
-        self.point.send(signal.SIGHUP)
-        eventually(
-            f"the cluster has the problem: {words}", lambda: words in getattr(scan_of(self.resource), "problem", "")
-        )
-
-    def metrics(self):
-        return fetch(self.metrics_port, "/metrics")[2]
-
-    def grant(self, has_role):
-        grant = cluster.request_active(resource=self.resource, actions=["read"])
-        eventually("dev1 has the role", has_role)
-        # Revokes the grant before the enforcement point stops. Otherwise all later reports would list the point.
-        self.addCleanup(
-            cluster.lapse, "operator", "revoke", grant.id, "--reason", "over", "--until", "enforced", code=None
-        )
 
 
 PLANTED = """
@@ -158,23 +114,27 @@ CATALOGS = " UNION ALL ".join(
 
 
 @unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install the package postgresql")
-class OnPostgresql(WithAPoint):
+class OnPostgresql(unittest.TestCase):
+    maxDiff = None
+
     @classmethod
     def setUpClass(cls):
-        cls.server = cls.enterClassContext(Postgres())
+        cls.cluster, cls.server = cluster, cls.enterClassContext(Postgres())
         cls.server.sql("CREATE DATABASE orders")
 
     def sql(self, text):
         return self.server.sql(text, "orders")
 
     def setUp(self):
-        self.resource, (self.metrics_port,) = f"db/prod/{self._testMethodName[-40:].strip('_')}", free_ports(1)
+        self.resource = f"db/prod/{self._testMethodName[-40:].strip('_')}"
         self.sql(
-            "CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write; "
+            "CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01';"
+            "CREATE ROLE orders_write LOGIN VALID UNTIL '1970-01-01';"
+            "CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;"
             "CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN;"
             "CREATE TABLE orders (id int, state text); GRANT SELECT ON orders TO orders_read, app; "
-            "GRANT CONNECT ON DATABASE orders TO app;"
-            + documents.block("docs/guides/databases.md", "CREATE ROLE lapse_provisioner")
+            "REVOKE CONNECT ON DATABASE orders FROM PUBLIC;"
+            "GRANT CONNECT ON DATABASE orders TO app, lapse_proxy, orders_read, orders_write"
         )
         self.addCleanup(
             self.sql,
@@ -183,30 +143,49 @@ class OnPostgresql(WithAPoint):
               LOOP EXECUTE format('DROP OWNED BY %I; DROP ROLE %1$I', name); END LOOP; END $$""",
         )
 
-    def provisioner(self, more=""):
-        self.start(
-            Provisioner(
-                cluster,
-                self.resource[8:],
-                f"""[metrics]\nlisten = 127.0.0.1:{self.metrics_port}
-[database orders]
-kind = postgresql
-resource = {self.resource}
-server = {self.server.conninfo("lapse_provisioner", "orders")}
-role.read = orders_read
-role.write = orders_write
-account.dev1 = user:dev1
-{documents.block("docs/guides/lifecycle.md", "expected-superusers")}{more}""",
-            )
-        )
-        self.point.wait_settled()
+    def start_proxy(self, **settings):
+        expected = documents.block("docs/guides/lifecycle.md", "expected-superusers")
+        settings |= dict(line.split(" = ") for line in expected.splitlines())
+        self.point = Proxy(self, self.resource[8:], resource=self.resource, database="orders", **settings)
+        self.addCleanup(self.point.stop)
+        self.restart_proxy()
 
-    def has_role(self):
-        return self.sql("SELECT pg_has_role('dev1', 'orders_read', 'MEMBER')") == "t"
+    def restart_proxy(self):
+        starts = self.point.log().count("deciding") if self.point.log_path.exists() else 0
+        self.point.start()
+        eventually("the proxy is ready", lambda: self.point.log().count("deciding") > starts)
+
+    def check(self):
+        return harness.run(*self.point.args, "--check", check=False).stdout
+
+    def wait_for_findings(self, wanted):
+        """Repeats the scan until the cluster has exactly this list of findings, marked as complete."""
+        self.point.send(signal.SIGHUP)
+        try:
+            eventually(
+                "the cluster has the expected findings",
+                lambda: (scan := scan_of(self.resource))
+                and not scan.problem
+                and not scan.more
+                and lines(self.resource) == set(wanted),
+            )
+        except AssertionError:
+            self.assertEqual(
+                (lines(self.resource), getattr(scan_of(self.resource), "problem", None)), (set(wanted), "")
+            )
+            raise
+
+    def wait_for_problem(self, words):
+        self.point.send(signal.SIGHUP)
+        eventually(
+            f"the cluster has the problem: {words}", lambda: words in getattr(scan_of(self.resource), "problem", "")
+        )
+
+    def metrics(self):
+        return fetch(self.point.metrics_port, "/metrics")[2]
 
     def test_clean_database_has_no_findings_and_each_kind_is_reported_but_not_removed(self):
-        self.provisioner()
-        self.grant(self.has_role)
+        self.start_proxy()
         self.wait_for_findings([])
         self.assertEqual(
             lines(self.resource, expected=True),
@@ -220,9 +199,8 @@ account.dev1 = user:dev1
 
         self.sql(PLANTED)
         before = self.sql(CATALOGS)
-        # dev1 can connect only through the role that Lapse granted, so the login is not a finding.
         self.wait_for_findings(FOUND)
-        output, code = self.point.check(standing=True)
+        output = self.check()
         self.assertEqual(self.sql(CATALOGS), before, "the scan must not remove anything")
         self.assertRegex(output, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
         self.assertIn(f"standing access: {len(FOUND)} found, and 3 expected", output)
@@ -260,38 +238,37 @@ account.dev1 = user:dev1
         )
 
     def test_access_through_lapse_roles_or_expected_accounts_is_found(self):
-        self.provisioner()
+        self.start_proxy()
         self.sql(
             """CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE;
                     GRANT SELECT ON orders TO "PUBLIC";
-                    GRANT pg_read_all_data TO eve;
-                    UPDATE pg_auth_members SET grantor = 'lapse_provisioner'::regrole WHERE member = 'eve'::regrole;
-                    GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
-                    ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS"""
+                    GRANT pg_read_all_data TO eve; GRANT orders_read TO orders_write;
+                    GRANT lapse_proxy TO dev1; GRANT DELETE ON orders TO lapse_proxy;
+                    ALTER ROLE orders_write VALID UNTIL 'infinity'; ALTER ROLE app BYPASSRLS"""
         )
         self.wait_for_findings(
             {
                 "membership eve is a member of pg_read_all_data",
-                "privilege lapse_provisioner DELETE on table public.orders",
+                "privilege lapse_proxy DELETE on table public.orders",
                 "superuser app has BYPASSRLS",
                 'privilege "PUBLIC" SELECT on table public.orders',
                 "superuser e<U+001B>[2J<U+202E><b> has CREATEROLE",
                 "login dev1 may log in",
                 "login orders_write is a role that Lapse manages, and may log in with a password",
                 "membership orders_write is a member of orders_read",
-                "membership dev1 is a member of lapse_provisioner",
+                "membership dev1 is a member of lapse_proxy",
                 *(
-                    f"membership dev1 is a member of {role} through lapse_provisioner"
-                    for role in ("orders_read", "orders_write", "pg_signal_backend", "pg_read_all_stats")
+                    f"membership dev1 is a member of {role} through lapse_proxy"
+                    for role in ("pg_signal_backend", "pg_read_all_stats")
                 ),
             }
         )
-        shown = [line for line in self.point.check(standing=True)[0].splitlines() if "standing" in line]
+        shown = [line for line in self.check().splitlines() if "standing" in line]
         self.assertNotRegex("".join(shown) + report() + self.point.log(), "[\x1b\u202e]")
         self.assertIn("&lt;b&gt;", report("--format", "html"))
 
     def test_indirect_access_to_data_and_superuser_privileges_is_found(self):
-        self.provisioner()
+        self.start_proxy()
         self.sql(
             "GRANT CREATE ON SCHEMA public TO orders_read; GRANT USAGE ON SCHEMA public TO PUBLIC; "
             "GRANT CONNECT ON DATABASE orders TO dev1; INSERT INTO orders VALUES (7)"
@@ -331,7 +308,7 @@ account.dev1 = user:dev1
 
     def test_unchanged_findings_are_reported_again_within_an_hour(self):
         # With this interval, the next regular scan would be too late.
-        self.provisioner("standing-interval-ms = 3599900\n")
+        self.start_proxy(**{"standing-interval-ms": 3599900})
         self.wait_for_findings([])
         first = scan_of(self.resource)
 
@@ -347,7 +324,7 @@ account.dev1 = user:dev1
             "CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; "
             "CREATE ROLE held LOGIN"
         )
-        self.provisioner("user = p_${name}\nstanding-interval-ms = 200\n")
+        self.start_proxy(user="p_${name}", **{"standing-interval-ms": 200})
         self.wait_for_findings([])
         for name in ("gone", "cleaned"):
             cluster.call("operator", "Locks", "Offboard", subject=f"user:{name}", reason="has left")
@@ -357,14 +334,16 @@ account.dev1 = user:dev1
             "leaver p_held is the account of user:held, who is locked",
         }
         eventually("the next scheduled scan finds the leaver", lambda: lines(self.resource) == left)
+        eventually("the metric counts the leavers", lambda: 'kind="leaver",expected="no"} 2' in self.metrics())
+        self.assertIn("standing access: leaver: p_gone: is the account of", self.check())
         before, scan = findings_of(self.resource), scan_of(self.resource)
         self.point.stop()
         cluster.nodes[0].kill()
         cluster.nodes[0].start()
         cluster.wait_ready()
-        scans = self.server.log().count("lapse provisioner: scan")
+        scans = self.server.log().count("lapse proxy: scan")
         self.point.start()
-        eventually("three more scans have run", lambda: self.server.log().count("lapse provisioner: scan") >= scans + 3)
+        eventually("three more scans have run", lambda: self.server.log().count("lapse proxy: scan") >= scans + 3)
         self.assertEqual(
             (findings_of(self.resource), scan_of(self.resource)),
             (before, scan),
@@ -373,18 +352,18 @@ account.dev1 = user:dev1
 
     def test_a_scan_that_hangs_delays_no_revocation_and_is_never_an_empty_list(self):
         self.sql("CREATE ROLE boss SUPERUSER")
-        self.provisioner()
+        self.start_proxy()
         self.wait_for_findings({"superuser boss is a superuser"})
         grant = cluster.request_active(resource=self.resource, actions=["read"])
-        eventually("dev1 has the role", self.has_role)
-        with self.server.session("dev1", "orders"), self.server.session("postgres", "orders") as holder:
+        eventually("the proxy has the grant", lambda: self.point.psql("read", "SELECT 1").returncode == 0)
+        with Session(self.point, "read", "orders"), self.server.session("postgres", "orders") as holder:
             holder.ask("BEGIN; LOCK pg_largeobject_metadata")
             self.wait_for_problem("the scan failed: PostgreSQL")
 
             def freeze_a_scan():
                 """Freezes the scan's backend process, so that the server's own timeouts cannot cancel it."""
                 for pid in self.sql(
-                    "SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: "
+                    "SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse proxy: "
                     "scan' AND wait_event_type = 'Lock'"
                 ).split():
                     with contextlib.suppress(ProcessLookupError):
@@ -395,7 +374,7 @@ account.dev1 = user:dev1
             pid = eventually("a scan hangs", freeze_a_scan)
             try:
                 cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "enforced")
-                self.assertEqual(self.server.backends("dev1"), [])
+                self.assertEqual(self.server.backends("orders_read"), [])
                 self.assertIn('lapse_standing_scan_complete{database="orders"} 0', self.metrics())
                 self.assertEqual(self.point.stop(), 0, "the hanging scan must not delay the shutdown")
             finally:
@@ -403,7 +382,7 @@ account.dev1 = user:dev1
                     os.kill(pid, signal.SIGCONT)
             self.assertEqual(lines(self.resource), {"superuser boss is a superuser"})
             self.assertRegex(reported(self.resource)["summary"], "^UNKNOWN: the scan failed")
-        self.point.start().wait_settled(2)
+        self.restart_proxy()
         self.wait_for_findings({"superuser boss is a superuser"})
 
     def test_truncated_list_is_marked_and_keeps_the_most_urgent_findings(self):
@@ -414,7 +393,7 @@ account.dev1 = user:dev1
                         CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
                     (SELECT string_agg('r' || m, ',') FROM generate_series(1, 46) m)); END LOOP; END $$"""
         )
-        self.provisioner()
+        self.start_proxy()
         self.wait_for_problem("the list is truncated")
         eventually(
             "the cluster has the maximum number of findings",
@@ -424,158 +403,6 @@ account.dev1 = user:dev1
         self.assertEqual(reported(self.resource)["state"], "INCOMPLETE")
         self.sql("DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('DROP SCHEMA s%s CASCADE', n); END LOOP; END $$")
         self.wait_for_findings({"superuser zz is a superuser"})
-
-    def test_proxy_reports_the_same_findings(self):
-        self.sql(
-            """DROP OWNED BY lapse_provisioner; DROP ROLE lapse_provisioner; REVOKE orders_read FROM orders_write;
-                    ALTER ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
-                    CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
-                    GRANT CONNECT ON DATABASE orders TO lapse_proxy"""
-        )
-        certificate, key, ca_file = cluster.pki.files("proxy1")
-        file = cluster.dir / "proxy.conf"
-        file.write_text(
-            f"""[cluster]
-endpoints = {cluster.nodes[0].endpoint}
-certificate = {certificate}
-key = {key}
-ca-file = {ca_file}
-[point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
-[database orders]
-resource = {self.resource}
-server = unix:{self.server.socket}
-role.read = orders_read
-{documents.block("docs/guides/lifecycle.md", "expected-superusers")}"""
-        )
-        self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", "--config", file))
-        eventually("the enforcement point is ready", lambda: "deciding" in self.point.log())
-        self.wait_for_findings([])
-        self.sql(PLANTED + "CREATE ROLE quit LOGIN")
-        cluster.call("operator", "Locks", "Offboard", subject="user:quit", reason="has left")
-        self.wait_for_findings(FOUND | {"leaver quit is the account of user:quit, who is offboarded"})
-        eventually("the metric counts the findings", lambda: 'kind="leaver",expected="no"} 1' in self.metrics())
-        self.assertIn(
-            "standing access: leaver: quit: is the account of",
-            harness.run(harness.LAPSE, "proxy", "--check", "--config", file, check=False).stdout,
-        )
-
-
-@unittest.skipUnless(is_installed(), "MariaDB is not installed: install the package mariadb-server")
-class OnMariadb(WithAPoint):
-    def test_missing_rights_a_clean_server_and_each_kind_of_finding_are_reported(self):
-        server, self.resource = self.enterContext(Mariadb()), "db/prod/maria"
-        server.sql(
-            "CREATE DATABASE orders; CREATE TABLE orders.orders (id int, state text); CREATE ROLE orders_read; "
-            "GRANT SELECT ON orders.* TO orders_read;"
-            "CREATE USER dev1, app; GRANT SELECT ON orders.* TO app; CREATE PROCEDURE orders.pay() DO 0;"
-            + documents.block("docs/man/lapse-provisioner.5", "CREATE USER lapse_provisioner").replace(
-                " IDENTIFIED VIA unix_socket", ""
-            )
-        )
-        options = cluster.dir / "orders.cnf"
-        options.write_text(f"[lapse]\nsocket = {server.socket}\nuser = lapse_provisioner\n")
-        self.start(
-            Provisioner(
-                cluster,
-                "maria",
-                f"[database orders]\nkind = mariadb\nresource = {self.resource}\nserver = {options}\n"
-                "role.read = orders_read\n"
-                "expected = app\nexpected-superusers = root\n",
-            )
-        )
-        self.point.wait_settled()
-        self.wait_for_problem("STANDING ACCESS")
-        output = self.point.check(standing=True)[0]
-        self.assertIn("standing access: the scan failed: MariaDB", output)
-        self.assertNotIn("0 found", output)
-
-        server.sql(documents.block("docs/man/lapse-provisioner.5", "CREATE VIEW lapse.accounts"))
-        self.grant(lambda: server.sql("SELECT 1 FROM mysql.roles_mapping WHERE User = 'dev1'"))
-        self.wait_for_findings([])
-        self.assertLess(
-            {
-                "privilege app SELECT on database orders (from host %)",
-                "superuser root is a superuser (from host localhost)",
-            },
-            lines(self.resource, expected=True),
-        )
-
-        server.sql(
-            """CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%', frozen ACCOUNT LOCK;
-                    ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%' ACCOUNT UNLOCK;
-                      GRANT ALL ON *.* TO boss; GRANT FILE, SELECT ON *.* TO files; CREATE ROLE analysts;
-                      GRANT orders_read TO analysts; GRANT analysts TO analyst;
-                      GRANT orders_read TO by_hand@'10.%'; GRANT UPDATE (state), DELETE ON orders.orders TO frozen;
-                      GRANT EXECUTE ON PROCEDURE orders.pay TO frozen;
-                      GRANT INSERT ON orders.* TO PUBLIC; GRANT PROXY ON app TO frozen;
-                      GRANT SELECT ON orders.orders TO lapse_provisioner;
-                      INSERT INTO mysql.db (Host, Db, User, Select_priv) VALUES ('%', 'orders', 'no_account', 'Y')"""
-        )
-        cluster.call("operator", "Locks", "Offboard", subject="user:fired", reason="has left")
-        catalogs = (
-            "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, "
-            "mysql.roles_mapping, mysql.proxies_priv"
-        )
-        before = server.sql(catalogs)
-        self.wait_for_findings(
-            {
-                "leaver fired is the account of user:fired, who is offboarded",
-                "privilege PUBLIC INSERT on database orders",
-                "membership analysts is a member of orders_read",
-                "login by_hand may log in (from host 10.%)",
-                "membership by_hand is a member of orders_read (from host 10.%)",
-                'login "" may log in (from host 10.%)',
-                *(
-                    f"{line} (from host %)"
-                    for line in (
-                        "privilege no_account SELECT on database orders",
-                        "superuser boss is a superuser",
-                        "superuser files has FILE",
-                        "privilege files SELECT on all databases",
-                        "login files may log in",
-                        "login analyst may log in",
-                        "membership analyst is a member of analysts",
-                        "membership analyst is a member of orders_read through analysts",
-                        "privilege frozen DELETE on table orders.orders",
-                        "privilege frozen UPDATE on column orders.orders.state",
-                        "privilege frozen EXECUTE on routine orders.pay",
-                        "membership frozen may log in as app@% by PROXY",
-                        "privilege lapse_provisioner SELECT on table orders.orders",
-                    )
-                ),
-            }
-        )
-        self.assertEqual(server.sql(catalogs), before, "the scan must not remove anything")
-
-        # The findings below are reported even for an account that the `expected` setting lists.
-        found = {line for line in lines(self.resource) if "PROXY" not in line}
-        server.sql(
-            "REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; "
-            "GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost"
-        )
-        found |= {
-            "superuser dba has SUPER",
-            *(
-                f"superuser app {what} (from host %)"
-                for what in (
-                    "is a member of dba",
-                    "may log in as boss@% by PROXY",
-                    "may change the privilege tables in the database mysql",
-                )
-            ),
-        }
-        self.wait_for_findings(found)
-
-        # A manually granted role stays on the list, even if its user has had a grant and a restart has erased the
-        # server's record of which roles Lapse granted.
-        grant = cluster.request_active(resource=self.resource, actions=["read"], subject="user:by_hand")
-        cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed")
-        eventually(
-            "a second has passed", lambda: int(server.sql("SELECT UNIX_TIMESTAMP()")) * 1000 > grant.activated_ms + 1000
-        )
-        server.restart()
-        server.sql("DROP USER files")
-        self.wait_for_findings({line for line in found if " files " not in line})
 
 
 class AtTheCluster(unittest.TestCase):
