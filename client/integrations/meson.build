@@ -17,9 +17,6 @@ pq_dep = features['proxy'] ? dependency('libpq') : probe_pq_dep
 if features['proxy'] or features['probe']
   subdir('common')
 endif
-if features['proxy']
-  subdir('provisioner/scanner')
-endif
 foreach name, is_enabled : integrations
   if is_enabled
     subdir(name)

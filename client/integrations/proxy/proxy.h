@@ -15,7 +15,7 @@
 
 #include "base/worker_pool.h"
 #include "client/integrations/proxy/config.h"
-#include "client/integrations/provisioner/scanner/scanner.h"
+#include "client/integrations/proxy/standing_scanner.h"
 
 /* Runs until it is stopped. SIGTERM waits for sessions to close, and SIGINT terminates them. SIGHUP reloads `file`.
  * Logs to standard error and notifies systemd. `accept_new_history` is as for the agent. On failure, `error` explains

@@ -1,7 +1,7 @@
 /* The proxy's scan for standing access. It uses an additional connection, as the role that terminates sessions. */
 #include "client/integrations/proxy/proxy.h"
 #include "client/integrations/proxy/server.h"
-#include "client/integrations/provisioner/scanner/servers.h"
+#include "client/integrations/proxy/standing_query.h"
 
 static lapse_result scan_database(const void *section, const struct point_config *point,
                                   struct scanner_findings *findings, struct lapse_error *error)

@@ -4,8 +4,8 @@
  *
  * Any user who may create a role or a table chooses its name. Names are therefore compared in their raw form, and
  * escaped by base/text.h for every other purpose. */
-#ifndef LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_FINDINGS_H
-#define LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_FINDINGS_H
+#ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_FINDINGS_H
+#define LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_FINDINGS_H
 
 #include <stddef.h>
 #include <stdint.h>

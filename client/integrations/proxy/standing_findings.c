@@ -1,4 +1,4 @@
-#include "client/integrations/provisioner/scanner/findings.h"
+#include "client/integrations/proxy/standing_findings.h"
 
 #include <stdlib.h>
 

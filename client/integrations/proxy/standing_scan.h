@@ -1,11 +1,11 @@
 /* One scan and its exchange with the cluster, for scanner.c. All functions block, for at most a few seconds per
  * request. */
-#ifndef LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_SCAN_H
-#define LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_SCAN_H
+#ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCAN_H
+#define LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCAN_H
 
 #include <jansson.h>
 
-#include "client/integrations/provisioner/scanner/scanner.h"
+#include "client/integrations/proxy/standing_scanner.h"
 #include "client/rpc.h"
 
 struct scanner_scan {

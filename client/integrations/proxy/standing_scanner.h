@@ -6,12 +6,12 @@
  * A scanner has its own thread, and opens its own connections to the server and the cluster for each scan. It shares
  * nothing with the code that terminates sessions, so it cannot delay a termination. Between scans it keeps only the
  * counts for the metrics. */
-#ifndef LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_SCANNER_H
-#define LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_SCANNER_H
+#ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCANNER_H
+#define LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCANNER_H
 
 #include "base/exposition.h"
 #include "client/point/config.h"
-#include "client/integrations/provisioner/scanner/findings.h"
+#include "client/integrations/proxy/standing_findings.h"
 
 /* The parts that differ between the proxy and the provisioner. `database` is the program's section of the settings. */
 struct standing_program {

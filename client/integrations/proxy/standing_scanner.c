@@ -1,4 +1,4 @@
-#include "client/integrations/provisioner/scanner/scanner.h"
+#include "client/integrations/proxy/standing_scanner.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "base/log_queue.h"
 #include "base/minmax.h"
 #include "base/thread.h"
-#include "client/integrations/provisioner/scanner/scan.h"
+#include "client/integrations/proxy/standing_scan.h"
 
 /* Maximum delay before a failed scan is retried. */
 #define RETRY_MS 60000

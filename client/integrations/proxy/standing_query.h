@@ -3,11 +3,11 @@
  *
  * Both scans block for at most slightly more than LIMIT_STANDING_STATEMENT_MS. The connection must be dedicated to the
  * scan, and the caller keeps ownership of it. After a failure, `findings` is unspecified. */
-#ifndef LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_SERVERS_H
-#define LAPSE_CLIENT_INTEGRATIONS_PROVISIONER_SCANNER_SERVERS_H
+#ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_QUERY_H
+#define LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_QUERY_H
 
 #include "client/integrations/common/databases.h"
-#include "client/integrations/provisioner/scanner/findings.h"
+#include "client/integrations/proxy/standing_findings.h"
 
 /* Describes what belongs to Lapse on the server, in addition to the connection's own account. */
 struct standing_own {

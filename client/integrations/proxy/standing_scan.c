@@ -1,4 +1,4 @@
-#include "client/integrations/provisioner/scanner/scan.h"
+#include "client/integrations/proxy/standing_scan.h"
 
 #include <stdio.h>
 #include <stdlib.h>
