@@ -254,7 +254,8 @@ static lapse_result reload_config(struct enforcement_point *point, struct buf *c
         log_setup(fresh->config.point.log_level, fresh->config.point.log_format, STDERR_FILENO);
         proxy_check_async(&fresh->config, proxy->host.upstreams[0].logins);
         for (uint32_t i = 0; i < fresh->config.n_databases; i++)
-            scanner_update(proxy->scanners[i], proxy_standing_target(&fresh->config, i));
+            scanner_update(proxy->scanners[i],
+                           (struct standing_target){&fresh->config.databases[i], &fresh->config.point});
     }
     statement_logs_reload(proxy->statement_logs, config_of(proxy));
     free(loaded);
@@ -444,7 +445,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         upstreams[i].log = statement_logs_get(proxy->statement_logs, i);
     }
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
-        proxy->scanners[i] = scanner_start(proxy_standing_target(config, i));
+        proxy->scanners[i] = scanner_start((struct standing_target){&config->databases[i], &config->point});
     if (lapse_is_ok(result))
         result = start_point(proxy, config, accept_new_history, error);
     if (lapse_is_ok(result))

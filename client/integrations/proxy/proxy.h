@@ -30,7 +30,4 @@ uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, voi
  * `config`. */
 void proxy_check_async(const struct proxy_config *config, struct worker_pool *pool);
 
-/* Returns the target for a standing access scan of database `i`. It points into `config`. */
-struct standing_target proxy_standing_target(const struct proxy_config *config, uint32_t i);
-
 #endif

@@ -34,11 +34,8 @@ char *findings_show(const char *text, size_t max)
 
 void findings_add(struct scanner_findings *findings, enum finding_kind kind, const char *name, const char *detail)
 {
-    /* Quote these names, because an account may be called PUBLIC, and MariaDB's anonymous account has no name. */
-    const char *account = name == NULL                   ? EVERYBODY
-                          : strcmp(name, EVERYBODY) == 0 ? "\"" EVERYBODY "\""
-                          : *name == '\0'                ? "\"\""
-                                                         : name;
+    /* An account may be called PUBLIC, so that name is quoted. */
+    const char *account = name == NULL ? EVERYBODY : strcmp(name, EVERYBODY) == 0 ? "\"" EVERYBODY "\"" : name;
     ARRAY_GROW(findings->all, findings->n, findings->capacity);
     findings->all[findings->n++] = (struct scanner_finding){.kind = kind,
                                                             .name = name == NULL ? NULL : mem_strdup(name),

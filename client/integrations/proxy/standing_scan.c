@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/text.h"
+#include "client/integrations/proxy/standing_query.h"
 #include "client/point/point.h"
 
 #define CALL_MS 3000
@@ -58,7 +59,7 @@ static lapse_result add_leavers(struct scanner_scan *scan, struct lapse_error *e
     for (size_t i = 0; i < scan->findings.n; i++) {
         const char *name = scan->findings.all[i].name;
         /* jansson rejects names that are not UTF-8. No subject has such a name. */
-        if (name != NULL && scan->target->program->subject_of(scan->target->database, name, subject) &&
+        if (name != NULL && databases_subject_of(scan->target->database->user, name, subject) &&
             !text_has_hidden(slice_str(subject)))
             (void)json_object_set_new(accounts, name, json_string(subject));
     }
@@ -74,7 +75,7 @@ lapse_result scan_begin(struct scanner_scan *scan, const struct standing_target 
     const struct lapse_client_options options = point_client_options(target->point);
     struct lapse_error cause;
     *scan = (struct scanner_scan){.target = target, .known = json_object()};
-    scan->has_scanned = lapse_is_ok(target->program->collect(target->database, target->point, &scan->findings, &cause));
+    scan->has_scanned = lapse_is_ok(standing_query_database(target->database, &scan->findings, &cause));
     if (!scan->has_scanned) {
         findings_free(&scan->findings);
         set_problem(scan, "the scan failed", cause.message);
@@ -82,7 +83,7 @@ lapse_result scan_begin(struct scanner_scan *scan, const struct standing_target 
     lapse_result result = lapse_client_new(&options, &scan->client, error);
     if (lapse_is_ok(result))
         result = add_leavers(scan, error);
-    findings_finish(&scan->findings, standing_settings_of(target));
+    findings_finish(&scan->findings, &target->database->standing);
     if (scan->findings.is_truncated)
         set_problem(scan, "the list is truncated",
                     "there are more findings than the cluster stores per database; the most urgent ones are listed");
@@ -117,12 +118,12 @@ json_t *scan_find_stored(const struct scanner_scan *scan, const struct scanner_f
 static struct lapse_standing_scan describe_scan(const struct scanner_scan *scan)
 {
     const struct standing_target *target = scan->target;
-    return (struct lapse_standing_scan){
-        .resource = (const char *)target->database + target->program->resource_at,
-        .program = target->program->name,
-        .database = target->database,
-        .interval_ms = (uint32_t)max_i64(standing_settings_of(target)->every_ms, UNCHANGED_REPORT_MS),
-        .problem = scan->problem == NULL ? "" : scan->problem};
+    return (struct lapse_standing_scan){.resource = target->database->resource,
+                                        .program = "proxy",
+                                        .database = target->database->name,
+                                        .interval_ms =
+                                            (uint32_t)max_i64(target->database->standing.every_ms, UNCHANGED_REPORT_MS),
+                                        .problem = scan->problem == NULL ? "" : scan->problem};
 }
 
 static lapse_result read_findings(struct scanner_scan *scan, const char *name, struct lapse_error *error)
@@ -160,9 +161,8 @@ lapse_result scan_read_stored(struct scanner_scan *scan, struct lapse_error *err
             strcmp(it->database, now.database) != 0)
             continue;
         /* The stored report is current only if the next scan is due within the interval that the report announced. */
-        scan->is_current =
-            !it->more && it->interval_ms == now.interval_ms && strcmp(it->problem, now.problem) == 0 &&
-            list.time_ms - it->reported_ms + standing_settings_of(scan->target)->every_ms < now.interval_ms;
+        scan->is_current = !it->more && it->interval_ms == now.interval_ms && strcmp(it->problem, now.problem) == 0 &&
+                           list.time_ms - it->reported_ms + scan->target->database->standing.every_ms < now.interval_ms;
         result = read_findings(scan, it->name, error);
     }
     lapse_standing_scan_list_free(&list);

@@ -1,4 +1,4 @@
-/* One scan and its exchange with the cluster, for scanner.c. All functions block, for at most a few seconds per
+/* One scan and its exchange with the cluster, for standing_scanner.c. All functions block, for at most a few seconds per
  * request. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCAN_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCAN_H
@@ -18,11 +18,6 @@ struct scanner_scan {
     json_t *known;   /* Maps kind, account and detail to {kind, account, detail, expected, first_seen_ms}. */
     bool is_current; /* The last report is recent and matches this scan's summary. */
 };
-
-static inline const struct standing_settings *standing_settings_of(const struct standing_target *target)
-{
-    return (const void *)((const char *)target->database + target->program->settings_at);
-}
 
 /* Scans the server, and queries the cluster for leavers. Fails, and sets `problem`, if that query fails. Always call
  * scan_end(). */

@@ -19,11 +19,10 @@
 /* A copy of a target's settings. */
 struct copy {
     struct point_config point;
-    max_align_t database[];
+    struct proxy_database database;
 };
 
 struct scanner {
-    const struct standing_program *program;
     char label[EXPOSITION_LABEL_SIZE(sizeof "database", LIMIT_POINT_ID)];
     pthread_t thread;
     pthread_mutex_t lock; /* Protects the members below. Never held while waiting for a server. */
@@ -63,10 +62,10 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
     scanner->is_complete = *problem == '\0';
     pthread_mutex_unlock(&scanner->lock);
     if (*problem != '\0' && strcmp(problem, *logged) != 0)
-        log_warn("the scan for standing access is incomplete", LOG_STR("database", (const char *)target->database),
+        log_warn("the scan for standing access is incomplete", LOG_STR("database", target->database->name),
                  LOG_STR("error", problem));
     else if (*problem == '\0' && (has_changed || **logged != '\0'))
-        log_info("standing access scan completed", LOG_STR("database", (const char *)target->database),
+        log_info("standing access scan completed", LOG_STR("database", target->database->name),
                  LOG_U64("findings", scan.findings.n - n_expected), LOG_U64("expected", n_expected));
     free(*logged);
     *logged = mem_strdup(problem);
@@ -98,8 +97,8 @@ static void *run_scanner(void *arg)
             scanner->next = NULL;
         }
         pthread_mutex_unlock(&scanner->lock);
-        const struct standing_target target = {scanner->program, copy->database, &copy->point};
-        const int64_t every_ms = standing_settings_of(&target)->every_ms;
+        const struct standing_target target = {&copy->database, &copy->point};
+        const int64_t every_ms = copy->database.standing.every_ms;
         const bool went_well = scan_once(scanner, &target, &logged);
         const struct timespec until = from_now(CLOCK_MONOTONIC, went_well ? every_ms : min_i64(every_ms, RETRY_MS));
         pthread_mutex_lock(&scanner->lock);
@@ -119,9 +118,9 @@ void scanner_update(struct scanner *scanner, struct standing_target target)
 {
     if (scanner == NULL)
         return;
-    struct copy *copy = mem_alloc(sizeof *copy + target.program->size);
+    struct copy *copy = mem_alloc(sizeof *copy);
     copy->point = *target.point;
-    memcpy(copy->database, target.database, target.program->size);
+    copy->database = *target.database;
     pthread_mutex_lock(&scanner->lock);
     free(scanner->next);
     scanner->next = copy;
@@ -132,9 +131,8 @@ void scanner_update(struct scanner *scanner, struct standing_target target)
 struct scanner *scanner_start(struct standing_target target)
 {
     struct scanner *scanner = mem_alloc(sizeof *scanner);
-    *scanner = (struct scanner){
-        .program = target.program, .lock = PTHREAD_MUTEX_INITIALIZER, .wake = PTHREAD_COND_INITIALIZER};
-    exposition_label(scanner->label, "database", target.database);
+    *scanner = (struct scanner){.lock = PTHREAD_MUTEX_INITIALIZER, .wake = PTHREAD_COND_INITIALIZER};
+    exposition_label(scanner->label, "database", target.database->name);
     scanner_update(scanner, target);
     CHECK(thread_start(&scanner->thread, run_scanner, scanner) == 0);
     return scanner;
@@ -219,14 +217,14 @@ void standing_check(struct standing_target target, standing_line_cb each, void *
         (void)snprintf(line, sizeof line, "standing access: %s: %s: %s%s", finding_kinds[finding->kind],
                        finding->account, finding->detail, seen);
         if (n < CHECK_LINES)
-            each(arg, target.database, line);
+            each(arg, target.database->name, line);
     }
     (void)snprintf(line, sizeof line, "standing access: %zu found%s, and %zu expected", n,
                    n > CHECK_LINES ? " (only the first are shown)" : "", scan.findings.n - n);
     if (scan.has_scanned)
-        each(arg, target.database, line);
+        each(arg, target.database->name, line);
     (void)snprintf(line, sizeof line, "standing access: %s", scan.problem == NULL ? "" : scan.problem);
     if (scan.problem != NULL)
-        each(arg, target.database, line);
+        each(arg, target.database->name, line);
     scan_end(&scan);
 }

@@ -10,26 +10,11 @@
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCANNER_H
 
 #include "base/exposition.h"
-#include "client/point/config.h"
-#include "client/integrations/proxy/standing_findings.h"
-
-/* The parts that differ between the proxy and the provisioner. `database` is the program's section of the settings. */
-struct standing_program {
-    const char *name;
-    size_t size; /* Size of a section, which starts with its name and contains no pointers. */
-    /* Offsets of the resource string and of the struct standing_settings in a section. */
-    size_t resource_at, settings_at;
-    /* Connects, adds the server's rows, and disconnects. Blocks for a limited time. */
-    lapse_result (*collect)(const void *database, const struct point_config *point, struct scanner_findings *findings,
-                            struct lapse_error *error);
-    /* Writes the subject that owns an account. Returns false if there is none. */
-    bool (*subject_of)(const void *database, const char *account, char out[LIMIT_SUBJECT + 1]);
-};
+#include "client/integrations/proxy/config.h"
 
 /* All members are borrowed for the duration of the call. */
 struct standing_target {
-    const struct standing_program *program;
-    const void *database;
+    const struct proxy_database *database;
     const struct point_config *point;
 };
 
