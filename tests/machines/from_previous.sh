@@ -19,7 +19,7 @@ from_previous_install() {
   cp -r "$1/apt" "$home"
   cat >"$home/functions" <<'END'
 export LAPSE_PROFILE=operator
-units='lapsed lapse-agent lapse-console lapse-pam-agent lapse-probe lapse-provisioner lapse-proxy'
+units='lapsed lapse-agent lapse-console lapse-pam-agent lapse-probe lapse-proxy'
 eventually() {
   local deadline=$((SECONDS + 60))
   until "$@"; do ((SECONDS < deadline)) || return 1; sleep 0.2; done
@@ -55,7 +55,7 @@ closes_connection() {
 # has_release VERSION: asserts that all programs are of this release, and that the enabled services run these programs.
 has_release() {
   local program unit
-  for program in lapse lapsed lapse-{agent,console,login,mcp,probe,provisioner,proxy}; do "$program" --version | grep -F " $1"; done
+  for program in lapse lapsed lapse-{agent,console,login,mcp,probe,proxy}; do "$program" --version | grep -F " $1"; done
   for unit in $units; do
     systemctl is-enabled "$unit"
     [[ $(readlink "/proc/$(main_pid "$unit")/exe") =~ ^/usr/s?bin/lapse[a-z-]*$ ]] # The link to a replaced file has a suffix.
@@ -64,7 +64,7 @@ has_release() {
   # An older agent dies of SIGUSR2 without closing anything, and cannot use the descriptors of a newer one.
   ! journalctl -o cat -u lapse-agent -u lapse-pam-agent | grep 'status=12/USR2\|another agent is using it' || return 1
   grep -x '# mine' /etc/lapse/lapsed.conf
-  ls /var/lib/lapse-{agent,mcp-stdio,probe,provisioner,proxy}/mine
+  ls /var/lib/lapse-{agent,mcp-stdio,probe,proxy}/mine
   systemctl cat lapse-mcp-stdio@tickets >/dev/null
   [ "$(main_pid lapse-mcp-stdio@tickets nginx own-console)" = "$(<bystanders)" ]
   has_sessions postgres 1
@@ -106,7 +106,7 @@ END
 
 # Starts every service of the old release, and a database session that does not use Lapse.
 from_previous_start_services() {
-  on_old <<<'useradd --create-home dev1; install_old lapse-{agent,console,mcp,probe,provisioner,proxy}'
+  on_old <<<'useradd --create-home dev1; install_old lapse-{agent,console,mcp,probe,proxy}'
   { echo 'unset LAPSE_PROFILE'; printed_commands <(cat "$previous"/docs/guides/tutorial-{postgresql,nginx,ssh}.md); } | on_old
   sed -n '/^\[cluster\]/,/^\.Ed/{/^\.Ed/q;p}' "$previous/docs/man/lapse-mcp.5" >"$work/old1/disk/etc/lapse/mcp-tickets.conf"
   sed -n '/^cat >probe.conf/,/^END/p' "$previous/docs/guides/probe.md" | on_old
@@ -125,21 +125,12 @@ echo 'MCP_COMMAND=/bin/cat' >/etc/lapse/mcp-tickets.env
 issue user/probe lapse-probe requester prober
 sed 's#pki/#/etc/lapse/#; s/:7483/:7493/' probe.conf >/etc/lapse/probe.conf
 
-issue workload/provisioner lapse-provisioner enforcer --scope db/prod/stock
-sql 'CREATE DATABASE stock'
-sql 'CREATE ROLE stock_read; CREATE ROLE stock_write; CREATE ROLE lapse_provisioner LOGIN;
-  GRANT pg_signal_backend, pg_read_all_stats TO lapse_provisioner; GRANT stock_read, stock_write TO lapse_provisioner WITH ADMIN OPTION'
-echo 'lapse lapse-provisioner lapse_provisioner' >>/etc/postgresql/15/main/pg_ident.conf
-sed -i '1i local all lapse_provisioner peer map=lapse' /etc/postgresql/15/main/pg_hba.conf
-sql 'SELECT pg_reload_conf()'
-lapse provisioner --example | sed 's/^endpoints = .*/endpoints = localhost:7400/; s/orders/stock/g' >/etc/lapse/provisioner.conf
-
 printf 'CONSOLE_URL=https://console.example.org\nCONSOLE_LOGIN=localhost\n' >/etc/lapse/console.env
-systemctl enable --now lapse-console lapse-mcp-stdio@tickets lapse-probe lapse-provisioner
+systemctl enable --now lapse-console lapse-mcp-stdio@tickets lapse-probe
 
 echo '# mine' >>/etc/lapse/lapsed.conf
-mkdir -p /var/lib/lapse-{agent,mcp-stdio,probe,provisioner,proxy}
-touch /var/lib/lapse-{agent,mcp-stdio,probe,provisioner,proxy}/mine
+mkdir -p /var/lib/lapse-{agent,mcp-stdio,probe,proxy}
+touch /var/lib/lapse-{agent,mcp-stdio,probe,proxy}/mine
 systemd-run --uid postgres psql -c 'SELECT pg_sleep(3600)'
 eventually has_sessions postgres 1
 main_pid lapse-mcp-stdio@tickets nginx own-console >bystanders
@@ -165,6 +156,7 @@ test_upgrade_from_previous() {
 systemd-run --unit own-console --setenv HOME=/root lapse console --profile operator --no-browser --listen 127.0.0.1:7415
 eventually responds 200 http://127.0.0.1:7415/
 pid=\$(main_pid own-console)
+$(documented_command "Remove the provisioner" 2)
 $documented
 autoremove
 [ "\$(main_pid own-console)" = "\$pid" ]

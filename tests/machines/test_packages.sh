@@ -10,6 +10,7 @@ set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
 . "$(dirname "$0")/from_previous.sh"
+. "$(dirname "$0")/provisioner_removal.sh"
 
 only=''
 case ${1:-} in
@@ -27,6 +28,7 @@ fi
 machines_begin "$dir" fresh
 [ -e "$dir/apt/InRelease" ] || die "$dir lacks the repository; build it: scripts/package"
 if [ "$only" = --upgrade ]; then
+  test_provisioner_removal "$dir"
   test_upgrade_from_previous "$dir"
   exit
 fi
@@ -87,11 +89,11 @@ on_machine web1 <<'END'
 [ "$(ls -d /usr/*bin/lapse* | xargs)" = '/usr/bin/lapse /usr/bin/lapse-login /usr/sbin/lapsed' ]
 apt-get install -q --yes --install-recommends lapse-server lapse-agent liblapse-dev >installed
 ! find /etc /usr /var/lib -xdev -path /var/lib/lapse-apt -prune -o -print |
-  grep -E 'lapse-(console|mcp|probe|provisioner|proxy)|pam_lapse|lib(pq|mariadb|http_parser)\.so' || exit 1
-! grep -E 'lapse-(mcp|probe|provisioner|proxy)' /etc/passwd || exit 1
+  grep -E 'lapse-(console|mcp|probe|proxy)|pam_lapse|lib(pq|http_parser)\.so' || exit 1
+! grep -E 'lapse-(mcp|probe|proxy)' /etc/passwd || exit 1
 # Every Debian system has libpam, so only the programs show whether the core uses it.
 ! ldd /usr/*bin/lapse* | grep libpam || exit 1
-for name in console mcp probe provisioner proxy; do lapse "$name" --help | grep "package lapse-$name"; done
+for name in console mcp probe proxy; do lapse "$name" --help | grep "package lapse-$name"; done
 ! lapse proxy 2>error || exit 1
 grep 'package lapse-proxy' error
 apt-get purge -q --yes lapse-agent liblapse-dev liblapse5 >purged
@@ -150,13 +152,13 @@ until [ "$(systemctl is-active lapsed)" = active ] && [ "$(systemctl show --valu
 
 systemctl reload lapse-agent lapse-pam-agent lapse-proxy
 # Each integration's program runs with only the dependencies of the packages that are installed so far.
-for name in console mcp probe provisioner; do
+for name in console mcp probe; do
   apt-get install -q --yes "./lapse-$name"_*.deb >installed
   "lapse-$name" --version
 done
-! systemctl start lapse-provisioner || exit 1 # The service has no configuration yet.
-[ "$(systemctl is-failed lapse-provisioner)" = failed ]
-systemd-analyze verify --man=no lapsed.service lapse-{agent,console,pam-agent,probe,proxy,provisioner,archive,backup,mcp@x,mcp-stdio@x}.service lapse-{archive,backup}.timer 2>&1 | tee verified
+! systemctl start lapse-probe || exit 1 # The service has no configuration yet.
+[ "$(systemctl is-failed lapse-probe)" = failed ]
+systemd-analyze verify --man=no lapsed.service lapse-{agent,console,pam-agent,probe,proxy,archive,backup,mcp@x,mcp-stdio@x}.service lapse-{archive,backup}.timer 2>&1 | tee verified
 [ ! -s verified ]
 END
 
@@ -244,7 +246,7 @@ grep "received by the last watcher" "$work/printed"
 
 say "an upgrade restarts the running services and keeps the configuration"
 mkdir "$work/web1/disk/root/next"
-for package in lapse-{agent,client,console,mcp,probe,provisioner,proxy,server} libpam-lapse; do
+for package in lapse-{agent,client,console,mcp,probe,proxy,server} libpam-lapse; do
   as_next_release "$work/packages/$package"_*.deb "$work/web1/disk/root/next"
 done
 on_machine web1 <<'END'
@@ -263,17 +265,18 @@ on_machine web1 <<'END'
 grep '/etc/pam.d/sshd /etc/pam.d/sudo' refused
 systemctl is-active lapse-pam-agent
 sed -i /pam_lapse/d /etc/pam.d/*
-apt-get remove -q --yes libpam-lapse lapse-{agent,console,mcp,probe,provisioner,proxy,server}
+apt-get remove -q --yes libpam-lapse lapse-{agent,console,mcp,probe,proxy,server}
 ! pgrep ^lapse || exit 1
 [ -e /var/lib/lapse ]
 [ -e /etc/lapse/lapsed.conf ]
-apt-get purge -q --yes libpam-lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy,server}
-[ -z "$(ls -d /var/lib/lapse /var/lib/lapse-{agent,mcp,mcp-stdio,provisioner,proxy} 2>/dev/null)" ]
+apt-get purge -q --yes libpam-lapse lapse-{agent,client,console,mcp,probe,proxy,server}
+[ -z "$(ls -d /var/lib/lapse /var/lib/lapse-{agent,mcp,mcp-stdio,proxy} 2>/dev/null)" ]
 [ ! -e /etc/lapse/lapsed.conf ]
 [ -e /etc/lapse/node.key ]
 [ -e /var/log/lapse ]
 END
 machine_kill web1
 
+test_provisioner_removal "$dir"
 test_upgrade_from_previous "$dir"
 say "the packages work"

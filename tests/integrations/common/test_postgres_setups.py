@@ -11,7 +11,6 @@ import ssl
 import struct
 import subprocess
 
-from tests.support import documents
 from tests.integrations.proxy.database_proxy import RESOURCE, Proxy, ProxyCase
 from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, run
 from tests.integrations.common.postgres import TRUST, Postgres, major_version
