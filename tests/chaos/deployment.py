@@ -103,7 +103,7 @@ class Deployment:
         self.dir.chmod(0o755)  # The workers of nginx run as another user.
         self.web_users = self.dir / "users"
         self.web_users.touch(0o644)
-        self.web_port, self.archive_port, self.agent_port = free_ports(3)
+        self.web_port, self.agent_port = free_ports(2)
         self.tool_server = peers.Server(self.dir)
         self.points = self.create_points()
         self.members = self.nodes + self.points
@@ -184,18 +184,15 @@ resource = {name}/${{path}}
 action = read
 """
 
-    def configure_agent(self, name, *sites):
-        """Writes the agent's file for the sites "web", which nginx serves, and "archive", which has no server. The file
-        takes effect at the next start."""
-        scopes = {"web": f"{name}/*", "archive": f"{name}-archive/*"}
-        ports = {"web": str(self.web_port), "archive": str(self.archive_port)}
-        settings = f"{self.format_nginx_settings(name)}[connections]\nports = {', '.join(map(ports.get, sites))}\n"
-        return self.write_agent_config(name, "\nscope = ".join(map(scopes.get, sites)), settings)
+    def configure_agent(self, name, *scopes):
+        """Writes the file of an agent that closes connections. The file takes effect at the next start."""
+        settings = f"{self.format_nginx_settings(name)}[connections]\nports = {self.web_port}\n"
+        return self.write_agent_config(name, "\nscope = ".join(scopes), settings)
 
     def create_agent(self, name):
         place = self.network.add_host()
         self.start_nginx(name, place)
-        config = self.configure_agent(name, "web")
+        config = self.configure_agent(name, f"{name}/*")
         return Member(name, "agent", place, Process(name, self.dir, LAPSE, "agent", "--config", config))
 
     def describe_servers(self):

@@ -148,18 +148,19 @@ class Faults:
 
     @contextlib.contextmanager
     def change_scope(self, agent):
-        """Kills the agent, and starts it with the scope and the port of another site. The final configuration has both
-        sites, because the idle grants can cause an exposure for either."""
+        """Kills the agent, and starts it with another scope. The final configuration has both scopes, because the
+        idle grants can cause an exposure for either."""
+        own, other = f"{agent.name}/*", f"{agent.name}-archive/*"
 
-        def restart_with(number, *sites):
+        def restart_with(number, *scopes):
             self.terminate(agent, number)
-            self.deployment.configure_agent(agent.name, *sites)
+            self.deployment.configure_agent(agent.name, *scopes)
             agent.start()
 
         with self.controlling("change scope", [agent]):
-            restart_with(signal.SIGKILL, "archive")
+            restart_with(signal.SIGKILL, other)
             yield
-            restart_with(agent.stop_signal, "web", "archive")
+            restart_with(agent.stop_signal, own, other)
 
     # --- Random faults ------------------------------------------------------------------------------------------------
 

@@ -71,8 +71,7 @@ def change_scope_with_open_session(run, visit):
         # The receipt of this revocation follows the report of the new process's scan.
         other = cluster.request_active(resource=f"{agent.name}-archive/page")
         cluster.lapse("operator", "revoke", other.id, "--reason", "test", "--wait")
-        visit.revoke(access)
-        assert access.is_open(), "the agent must not close a connection outside its scope"
+        assert visit.revoke(access).result != "OK", "a scan of another scope is no evidence"
 
 
 def lock_while_unrelated_agent_is_down(run, visit):

@@ -1,3 +1,4 @@
+#include "base/check.h"
 #include "client/integrations/common/server_locations.h"
 #include "client/integrations/proxy/config.h"
 #include "tests/unit/client/config_file.h"
