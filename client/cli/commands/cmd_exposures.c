@@ -358,7 +358,7 @@ const struct cli_command command_exposures = {
     .is_stable = true,
     .operands = "",
     .summary = "list access that may still be open although no grant allows it",
-    .details = "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A "
+    .details = "An exposure is a record that a session or a tool call may have outlived its grant. A "
                "command that revokes access exits with 5 or 7 while an exposure matches it. The list shows when each "
                "exposure began, its cause, and the action that resolves it. Requires the operator or auditor role, "
                "except with --grant for a grant that you may see. The exit code is 3 if --grant names an unknown "

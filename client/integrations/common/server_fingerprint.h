@@ -18,8 +18,7 @@ struct server_fingerprint {
     char timeline[16]; /* The timeline of a primary. The promotion of a standby begins a new one. */
     /* When the server's statistics were created. They survive a clean shutdown, but not a crash or a base backup. */
     char statistics[32];
-    /* The start of the run, and a time at which it was still running, by the server's clock. Both are 0 for a server
-     * whose runs are not distinguished. */
+    /* The start of the run, and a time at which it was still running, by the server's clock. */
     int64_t started_us, seen_us;
 };
 
