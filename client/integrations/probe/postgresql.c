@@ -86,6 +86,8 @@ static bool is_connection_rejected(const char *message)
                                              "authentication failed",
                                              "no password supplied",
                                              "requires a valid client certificate",
+                                             "is not permitted to log in",
+                                             "permission denied for database",
                                              NULL};
     for (const char *next; *message != '\0'; message = next) {
         next = strstr(message + 1, attempt);

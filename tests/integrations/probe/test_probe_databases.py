@@ -74,6 +74,12 @@ class BehindTheProxy(ProbeAssertions, ProxyCase):
             FAULT, "orders: FAULT: past-the-proxy is accessible without a grant", orders=self.probe_target(**past)
         )
 
+    def test_a_role_that_cannot_log_in_closes_its_route(self):
+        self.server.sql("CREATE ROLE retired NOLOGIN")
+        self.addCleanup(self.server.sql, "DROP ROLE retired")
+        direct = {"bypass.direct": self.server.conninfo("retired")}
+        self.assert_finds(RIGHT, "orders: OK", orders=self.probe_target(**direct))
+
     def test_probe_reports_that_it_cannot_start_a_background_statement(self):
         self.server.sql("ALTER ROLE orders_read CONNECTION LIMIT 1")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read CONNECTION LIMIT -1")
