@@ -15,10 +15,12 @@ extern const char pg_locks_no_timeout[];
 /* Acquires the locks inside the transaction. The transaction holds nothing else, unless its last statement used the
  * extended protocol. That statement's snapshot remains until the next statement. */
 extern const char pg_locks_acquire[];
-/* Returns a row if another session waits for the transaction. VACUUM FULL and REINDEX need exclusive locks on these
- * catalogs, and logins would queue behind them. CREATE INDEX CONCURRENTLY waits for every transaction that it has seen
- * running a statement, and pg_repack for every transaction. Run this every PG_LOCKS_YIELD_MS, after
- * pg_stat_clear_snapshot(), and start a new transaction if it returns a row. */
+/* Returns what another session waits for, or no row. Run it every PG_LOCKS_YIELD_MS, after pg_stat_clear_snapshot().
+ *
+ *   catalog       An administrator needs one of the locks, as for VACUUM FULL or REINDEX, and logins queue behind it.
+ *                 The caller must release the locks for a moment.
+ *   transaction   CREATE INDEX CONCURRENTLY or pg_repack waits for the transaction to finish. Any owner of a table can
+ *                 cause this, so the caller must first acquire the locks on another connection. */
 extern const char pg_locks_find_waiter[];
 #define PG_LOCKS_YIELD_MS 1000
 

@@ -22,8 +22,10 @@ struct pg_server {
     uint32_t n_publications; /* Number of times that this connection has published its claims (claims.h). */
     bool prepares;           /* Prepared transactions, which outlive their session, are enabled. */
     bool keeps_locks; /* The connection holds the locks that a termination needs (pg_locks.h) in an open transaction. */
-    bool restarted;   /* Set when a restart is detected. The caller clears it. */
-    uint32_t n;       /* Number of sessions on this server, which the caller maintains. */
+    /* Another session waits for the open transaction. The connection is closed when a new one has the same locks. */
+    bool needs_new_connection;
+    bool restarted;       /* Set when a restart is detected. The caller clears it. */
+    uint32_t n;           /* Number of sessions on this server, which the caller maintains. */
     PGconn *reconnecting; /* Reconnection attempt in progress, or NULL. */
     PostgresPollingStatusType step;
     int64_t lost_ms, again_ms;        /* When the connection was lost, and when `reconnecting` times out. */
@@ -44,15 +46,16 @@ struct pg_servers {
 lapse_result pg_servers_connect(struct pg_servers *pg_servers, struct lapse_error *error) LAPSE_MUST_USE;
 /* Opens a new connection, and makes the server that it reaches the current one. */
 void pg_servers_refresh_current(struct pg_servers *pg_servers);
-/* Advances the reconnection to lost servers. It does not wait, because a dead machine would delay terminations on other
- * servers. Servers without sessions are dropped. Returns true if it must be called again soon. */
+/* Advances the reconnection to lost servers, and the replacement of connections. It does not wait, because a dead
+ * machine would delay terminations on other servers. Servers without sessions are dropped. Returns true if it must be
+ * called again soon. */
 bool pg_servers_reconnect(struct pg_servers *pg_servers);
 
 /* Receives the space-separated PIDs of the backends that hold or await an exclusive lock on a system catalog. Returns
  * true if it will terminate one of them. */
 typedef bool (*pg_lockers_cb)(void *arg, const struct pg_server *pg_server, const char *pids);
-/* Releases and reacquires the reserved locks (pg_locks.h) if another session is waiting for them, unless `terminate`
- * returns true. Call it periodically. */
+/* Releases and reacquires the reserved locks (pg_locks.h) if an administrator is waiting for them, unless `terminate`
+ * returns true. Sets `needs_new_connection`. Call it periodically. */
 void pg_servers_manage_locks(struct pg_servers *pg_servers, pg_lockers_cb terminate, void *arg);
 /* Returns true, and sets `error`, if the connection has been unable to reserve its locks or to verify terminations
  * for some seconds. */

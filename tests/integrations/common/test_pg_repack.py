@@ -25,15 +25,13 @@ class BesideTheProxy(ProxyCase):
         self.server.sql("CREATE EXTENSION pg_repack; CREATE ROLE dev2 LOGIN")
         before = eventually("the proxy has reserved its locks", self.reservation)
 
-        # The proxy yields to no ordinary user, and to no administrator while half of the lock table is in use.
-        for user, locks in ("dev2", 0), ("postgres", 7000):
-            with self.server.session(user) as waiter:
-                waiter.ask(f"SELECT count(pg_advisory_lock(n)) FROM generate_series(1, {locks}) n")
-                waiter.ask("SET application_name = pg_repack")
-                now = waiter.ask("SELECT now() FROM pg_locks WHERE locktype = 'virtualxid' LIMIT 1")
-                polled = f"SELECT count(*) {RESERVATION} AND query_start > '{now}'::timestamptz + interval '2 s'"
-                eventually("the proxy has polled", lambda: self.server.sql(polled) == "1", pause_s=0.2)
-                self.assertEqual(eventually("the proxy is idle", self.reservation), before)
+        # The proxy does not yield to an ordinary user.
+        with self.server.session("dev2") as waiter:
+            waiter.ask("SET application_name = pg_repack")
+            now = waiter.ask("SELECT now() FROM pg_locks WHERE locktype = 'virtualxid' LIMIT 1")
+            polled = f"SELECT count(*) {RESERVATION} AND query_start > '{now}'::timestamptz + interval '2 s'"
+            eventually("the proxy has polled", lambda: self.server.sql(polled) == "1", pause_s=0.2)
+            self.assertEqual(eventually("the proxy is idle", self.reservation), before)
 
         address = ["--host", self.server.dir, "--port", str(self.server.port), "--username", "postgres"]
         repack = subprocess.Popen([program, *address, "--dbname", "postgres", "--table", "orders"])

@@ -63,6 +63,60 @@ class Locks(ProxyCase):
         tables = self.server.sql("select tablename from pg_tables where schemaname = 'pg_catalog'").split()
         self.lock_as_reader([*tables, "pg_locks", "pg_roles", "pg_prepared_xacts", "pg_stat_replication"])
 
+    def reservation(self):
+        """Returns the process ID and the transaction of each watchdog that holds the lock on pg_authid."""
+        return self.admin.ask(
+            "select pid, virtualtransaction from pg_lock_status() join pg_stat_get_activity(null) using (pid) where "
+            "relation = 'pg_authid'::regclass and granted and application_name ^@ 'lapse proxy: watchdog'"
+        )
+
+    def test_G8_only_an_administrator_receives_a_reserved_lock(self):
+        """The proxy does not terminate the direct session, which stands for a user of another proxy or database."""
+        direct, before = self.enterContext(self.server.session("other")), eventually("reserved", self.reservation)
+        direct.ask("set lock_timeout = '2500ms'")
+        self.assertIn("lock timeout", direct.ask("create rule r as on insert to pg_auth_members do nothing"))
+        self.assertEqual(self.reservation(), before)
+        self.assertTrue(*self.revoked(self.granted))
+
+    def test_G8_a_failed_query_does_not_release_the_reserved_locks(self):
+        before, logged = eventually("the locks are reserved", self.reservation), len(self.server.log())
+        self.assertEqual(self.admin.ask(f"{DISCARD_CACHES}; begin; lock pg_statistic"), "")
+
+        def has_failed_twice():
+            return self.server.log()[logged:].count("pg_blocking_pids") >= 2
+
+        eventually("the watchdog's search for waiters has timed out twice", has_failed_twice)
+        self.assertEqual(self.admin.ask("commit"), "")
+        self.assertEqual(self.reservation(), before)
+
+    def test_G8_a_concurrent_index_build_finishes_only_after_another_connection_has_the_locks(self):
+        self.server.sql("create table indexed (n int); alter table indexed owner to other")
+        self.server.sql("grant create on schema public to other")
+        builder, before = self.enterContext(self.server.session("other")), eventually("reserved", self.reservation)
+        self.addCleanup(self.admin.ask, "alter role lapse_proxy login")
+        self.addCleanup(os.kill, self.watchdog(), signal.SIGCONT)
+
+        def pause_with_snapshot():
+            os.kill(self.watchdog(), signal.SIGCONT)
+            self.client().close()
+            os.kill(self.watchdog(), signal.SIGSTOP)
+            idle = f"pg_stat_get_activity({before.split('|')[0]}) where state = 'idle in transaction'"
+            return self.admin.ask(f"select backend_xmin from {idle}")
+
+        eventually("the watchdog has a snapshot, for which the build must wait", pause_with_snapshot)
+        self.admin.ask("alter role lapse_proxy nologin")
+        builder.send("create index concurrently on indexed (n)")
+        self.wait_for_event(builder.pid, "virtualxid")
+        os.kill(self.watchdog(), signal.SIGCONT)
+        eventually("the watchdog tries to connect", lambda: '"lapse_proxy" is not permitted' in self.server.log())
+        self.assertEqual(self.reservation(), before)
+        reader = self.client()
+        self.admin.ask("alter role lapse_proxy login")
+        self.assertEqual(builder.ask("select 1"), "1")
+        self.assertNotIn(self.reservation(), ("", before))
+        self.assertTrue(*self.revoked(self.granted))
+        self.assertNotIn(reader.pid, self.backends())
+
     def test_G11_a_direct_session_of_the_same_role_is_spared_and_its_lock_on_a_view_blocks_nothing(self):
         direct, reader = self.enterContext(self.server.session("orders_read")), self.client()
         self.assertEqual(direct.ask("begin; lock pg_settings"), "")
