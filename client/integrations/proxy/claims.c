@@ -6,13 +6,15 @@
 
 #include "base/check.h"
 #include "base/random.h"
+#include "client/integrations/proxy/session_role.h"
 #include "client/integrations/proxy/watchdog.h"
 
 /* A query for the connected watchdogs of all proxies on this database. $1 is an array of the roles of sessions, which
  * could forge the name. */
 #define CLAIMS_WATCHDOGS                                                                                               \
     "select pid, application_name from pg_stat_activity where datname = current_database()"                            \
-    " and starts_with(application_name, '" WATCHDOG_APPLICATION "') and usename <> all($1::text[])"                    \
+    " and starts_with(application_name, '" WATCHDOG_APPLICATION "')"                                                   \
+    " and " SESSION_ROLE_BACKEND_ACTION " <> all($1::text[])"                                                          \
     " and (usename = current_user or pg_has_role(usesysid, 'pg_signal_backend', 'member'))"
 
 /* pg_locks shows the second half of a key as objid. objsubid is 2 for a pair of keys, and 1 for a single key. The locks

@@ -52,8 +52,10 @@ void proxy_location_add(const struct proxy_location *location, struct server_loc
     char name[3 * AGENT_PATH_SIZE + SERVER_FINGERPRINT_SIZE];
     (void)snprintf(name, sizeof name, "postgresql:%s/%s,server=%s", location->address, database->database,
                    location->record.label);
+    /* The scan of a proxy without session roles can miss their backends. */
+    const char *kind = database->has_session_roles ? "session-roles" : "login";
     for (uint32_t i = 0; i < database->n_roles; i++)
-        server_locations_add(locations, database->resource, name, is_local ? &location->record.host : NULL, "login",
+        server_locations_add(locations, database->resource, name, is_local ? &location->record.host : NULL, kind,
                              database->roles[i].name);
 }
 

@@ -5,8 +5,9 @@
 
 #include "client/limits.h"
 #include "client/integrations/common/pg_residual_access.h"
+#include "client/integrations/proxy/session_role.h"
 
-/* Logs in as the role, because only its owner may roll a prepared transaction back. */
+/* Connects as the role, because only its owner may roll a prepared transaction back. */
 bool prepared_transactions_roll_back_role(const struct proxy_database *database, const struct pg_server *pg_server,
                                           const char *role, const char *since, const char *until,
                                           struct lapse_error *error)
@@ -19,7 +20,7 @@ bool prepared_transactions_roll_back_role(const struct proxy_database *database,
     char sql[512], identity[sizeof pg_server->identity];
     struct pg_server own = {.n = 0};
     const struct server_login login = {.role = role, .application = "lapse proxy: rollback", .at = pg_server->at};
-    if (!lapse_is_ok(server_connect(database, &login, &own.connection, error)))
+    if (!lapse_is_ok(session_role_connect(database, &login, &own.connection, error)))
         return false;
     bool done = pg_server_query(&own, pg_server_identity, NULL, 0, identity, sizeof identity, error);
     if (done && strcmp(identity, pg_server->identity) != 0) {
@@ -66,19 +67,22 @@ bool prepared_transactions_roll_back(const struct proxy_database *database, stru
                                      const struct prepared_transactions *transactions, struct lapse_error *error)
 {
     static const char left[] = "select r.rolname from pg_prepared_xacts p join pg_roles r on r.rolname = p.owner"
-                               " where r.oid = $1::oid and p.prepared >= to_timestamp($2::float8)"
+                               " where r.oid in ($1::oid, $3::oid) and p.prepared >= to_timestamp($2::float8)"
                                " and p.database = current_database() limit 1";
     /* The server does not record which session prepared a transaction. Any backend of the role may still commit it,
      * including those of other proxies. */
     static const char find_newest_if_idle[] =
         "select extract(epoch from coalesce((select max(prepared) from pg_prepared_xacts), now()))"
         " where not exists (select from pg_stat_activity"
-        " where usesysid = $1::oid and datname = current_database() and pid <> all($2::int[]))";
-    char role[LIMIT_DATABASE_NAME + 1], number[16], newest[PREPARED_TIME_SIZE], until[PREPARED_TIME_SIZE];
-    const char *const others[] = {number, transactions->harmless_pids};
-    const char *const whose[] = {number, transactions->since};
-    (void)snprintf(number, sizeof number, "%u", transactions->role);
-    if (!pg_server_query(pg_server, left, whose, 2, role, sizeof role, error))
+        " where $1::name in (usename, " SESSION_ROLE_BACKEND_ACTION ")"
+        " and datname = current_database() and pid <> all($2::int[]))";
+    char role[LIMIT_DATABASE_NAME + 1], newest[PREPARED_TIME_SIZE], until[PREPARED_TIME_SIZE];
+    char login_oid[16], action_oid[16];
+    const char *const others[] = {role, transactions->harmless_pids};
+    const char *const whose[] = {action_oid, transactions->since, login_oid};
+    (void)snprintf(login_oid, sizeof login_oid, "%u", transactions->role);
+    (void)snprintf(action_oid, sizeof action_oid, "%u", transactions->action_role);
+    if (!pg_server_query(pg_server, left, whose, 3, role, sizeof role, error))
         return false;
     if (role[0] == '\0')
         return !is_left_as_another(pg_server, whose, error);

@@ -13,7 +13,9 @@ bool prepared_transactions_roll_back_role(const struct proxy_database *database,
 
 /* Selects the transactions that a session may have prepared. */
 struct prepared_transactions {
-    unsigned role;     /* The OID of the session's role. */
+    /* The OIDs of the role with which the session has logged in, and of its action's role. Either can own a
+     * transaction. A session role may have been dropped already. */
+    unsigned role, action_role;
     const char *since; /* The start of the session, in seconds by the server's clock. */
     /* The PIDs of this proxy's sessions that cannot own a transaction that is still in use, as an array. */
     const char *harmless_pids;

@@ -5,7 +5,8 @@
  *     ^          | yes, or the login failed because of one
  *     '-- reset the settings (logged in as the role) and log a warning
  *
- * Only the settings of the server, the database (ALTER DATABASE ... SET) and the proxy's file therefore apply. */
+ * Only the settings of the server, the database (ALTER DATABASE ... SET) and the proxy's file therefore apply. A
+ * session role (session_role.h) is new and inherits no settings, so it needs no reset. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_SHARED_ROLE_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_SHARED_ROLE_H
 

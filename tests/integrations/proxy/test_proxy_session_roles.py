@@ -1,0 +1,417 @@
+"""Tests `lapse proxy` with session roles. The server accepts only passwords, and an administrator who is not a superuser
+sets it up with the statements of the guide. Only the test itself, which observes the server, is a superuser."""
+
+import contextlib
+import json
+import os
+import pathlib
+import re
+import signal
+import socket
+import tempfile
+import threading
+
+import pytest
+
+from tests.integrations.common.postgres import Postgres, Session, Standby, major_version
+from tests.integrations.proxy.database_proxy import Proxy, ProxyCase, query
+from tests.support import documents
+from tests.support.harness import LAPSE, Cluster, eventually, run
+
+pytestmark = pytest.mark.slow
+
+HBA = "local all postgres trust\nhost replication all 127.0.0.1/32 trust\nlocal all all scram-sha-256\n"
+SERVICE = """CREATE ROLE admin LOGIN CREATEROLE PASSWORD 'secret'; CREATE ROLE app LOGIN PASSWORD 'secret';
+GRANT pg_signal_backend, pg_read_all_stats TO admin WITH ADMIN OPTION"""
+TABLE = "CREATE TABLE orders AS SELECT 'new' AS state"
+UPDATE = "update orders set state = 'written'"
+SESSION_ROLES = "from pg_roles where rolname ^@ 'lapse_session_'"
+SCAN_COMPLETE = "finished checking for access left by earlier processes"
+# The first request of each step of a login.
+STEPS = b"create role lapse_", b"user\0lapse_session_", b"nologin\0", b"r.rolvaliduntil > now()", b"drop role"
+
+
+def from_guide(*words, heading="## Protect a managed server"):
+    return documents.block("docs/guides/databases.md", *words, heading=heading)
+
+
+class Relay:
+    """Forwards a socket to `server`. It calls `hooks[marker]` once, before it forwards a request that contains the
+    marker, and closes the connection instead if the hook returns True."""
+
+    def __init__(self, test, server):
+        self.server, self.hooks = server, {}
+        self.path = f"{test.enterContext(tempfile.TemporaryDirectory())}/.s.PGSQL.5432"
+        self.listener = test.enterContext(socket.create_server(self.path, family=socket.AF_UNIX))
+        test.addCleanup(self.listener.shutdown, socket.SHUT_RDWR)
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
+
+    def receive_request(self, client):
+        data = client.recv(65536)
+        markers = [marker for marker in list(self.hooks) if marker in data]
+        return b"" if markers and self.hooks.pop(markers[0])() else data
+
+    def serve(self, client):
+        with contextlib.suppress(OSError), client, socket.socket(socket.AF_UNIX) as server:
+            first = self.receive_request(client)
+            server.connect(str(self.server.socket))
+            server.sendall(first)
+            responses = threading.Thread(target=self.copy, args=(lambda: server.recv(65536), client), daemon=True)
+            responses.start()
+            self.copy(lambda: self.receive_request(client), server)
+            responses.join()
+
+    @staticmethod
+    def copy(receive, target):
+        with contextlib.suppress(OSError):
+            while data := receive():
+                target.sendall(data)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
+
+
+class SessionRoles(ProxyCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster())
+        cls.passwords = cls.cluster.dir / "passwords"
+        cls.passwords.write_text("*:*:*:lapse_proxy:secret\n")
+        cls.passwords.chmod(0o600)
+
+    def setUp(self):
+        self.server = self.enterContext(Postgres({"max_prepared_transactions": 5, "log_line_prefix": "%c "}, HBA))
+        self.server.sql(SERVICE)
+        self.server.sql("CREATE DATABASE orders OWNER admin")
+        self.run_as("admin", f"{TABLE}; REVOKE CONNECT ON DATABASE orders FROM PUBLIC; {from_guide('CREATEROLE')}")
+        self.run_as("admin", "ALTER ROLE lapse_proxy PASSWORD 'secret'; GRANT CONNECT ON DATABASE orders TO app")
+        if major_version() >= 16:
+            self.run_as("admin", from_guide("ADMIN TRUE"))
+
+    def log_in(self, role, sql="select 1", password="secret", server=None):
+        """Connects directly to the server."""
+        conninfo = f"{(server or self.server).conninfo(role, 'orders')} password={password}"
+        return run("psql", "-XAtqv", "ON_ERROR_STOP=1", conninfo, "-c", sql, check=False)
+
+    def run_as(self, role, sql):
+        done = self.log_in(role, sql)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def make_proxy(self, name, **settings):
+        """Sessions survive the expiry of a lease, which can happen on a busy machine."""
+        name = f"{name}-{self.server.port}"
+        point = f"state-directory = {self.cluster.dir}/{name}.state\nterminate-when-stale = no"
+        settings = {"database": "orders", "password-file": self.passwords, "session-roles": "yes", **settings}
+        return Proxy(self, name, point=point, **settings)
+
+    def start_proxy(self, name="proxy", **settings):
+        proxy = self.make_proxy(name, **settings)
+        self.addCleanup(proxy.stop, signal.SIGINT)
+        proxy.start()
+        eventually("the proxy has scanned its server", lambda: SCAN_COMPLETE in proxy.log())
+        return proxy
+
+    def connect(self, proxy, person="dev1"):
+        """Returns a session for the action `write`, with the name of its session role in `role`."""
+        eventually("the proxy admits the user", lambda: proxy.psql("write", "", person=person).returncode == 0)
+        session = Session.__new__(Session)
+        session.open("psql", "-XAtq", proxy.conninfo("write", person=person))
+        session.role = self.enterContext(session).ask("select session_user")
+        return session
+
+    def connect_bystander(self, proxy):
+        self.grant("write", subject="user:dev2")
+        bystander = self.connect(proxy, "dev2")
+        self.addCleanup(lambda: self.assertEqual(bystander.ask("table orders"), "new"))
+        return bystander
+
+    def start_update(self, session):
+        """Starts an update that continues after its client has disconnected."""
+        session.ask("set client_connection_check_interval = 0")
+        session.send(f"{UPDATE} || pg_sleep(600)")
+        event = f"select wait_event from pg_stat_get_activity({session.pid})"
+        eventually("the statement is running", lambda: self.server.sql(event) == "PgSleep")
+
+    def is_running(self, session):
+        return self.server.sql(f"select count(*) from pg_stat_get_activity({session.pid})") == "1"
+
+    def roles(self, condition="true", server=None):
+        return set((server or self.server).sql(f"select rolname {SESSION_ROLES} and {condition}").split())
+
+    def watchdog_of(self, proxy):
+        return int(pathlib.Path(f"/proc/{proxy.process.pid}/task/{proxy.process.pid}/children").read_text())
+
+    def crash(self, proxy):
+        """Kills the proxy and its watchdog, which gets no time to react."""
+        watchdog = self.watchdog_of(proxy)
+        os.kill(watchdog, signal.SIGSTOP)
+        proxy.stop(signal.SIGKILL)
+        os.kill(watchdog, signal.SIGKILL)
+
+    def check(self, **settings):
+        done = run(LAPSE, "proxy", "--check", "--config", self.make_proxy("check", **settings).args[-1], check=False)
+        return done.returncode, done.stdout
+
+    def disable_prepared_transactions(self):
+        self.server.configure({"max_prepared_transactions": 0})
+        self.server.stop()
+        self.server.start()
+
+    # --- users --------------------------------------------------------------------------------------------------------
+
+    def test_G5_a_user_who_changes_or_grants_the_roles_keeps_no_access(self):
+        proxy, grant = self.start_proxy(), self.grant("write")
+        bystander, session = self.connect_bystander(proxy), self.connect(proxy)
+        self.assertEqual(session.ask("reset role; select current_user"), "orders_write")
+        self.assertEqual(self.roles("rolcanlogin"), set())
+        for switch, role in ("set role none", session.role), ("reset role", "orders_write"):
+            session.ask(switch)
+            self.assertEqual(session.ask(f"alter role {role} password 'mine'; alter role {role} set work_mem = 64"), "")
+            self.assertIn("is not permitted to log in", self.log_in(role, password="mine").stderr)
+            for statement in (
+                f"alter role {role} login",
+                f"alter role {role} valid until 'infinity'",
+                f"grant {role} to app",
+                f"grant {role} to {bystander.role}",
+                f"revoke orders_write from {session.role}",
+                f"alter role {bystander.role} password 'mine'",
+                f"select pg_terminate_backend({bystander.pid})",
+                "set role lapse_proxy",
+            ):
+                self.assertRegex(session.ask(statement), "ERROR: +(permission denied|must)", statement)
+
+        # Neither a setting of the action's role nor an open change of that role affects other users.
+        self.assertEqual(session.ask("begin; alter role orders_write password 'later'"), "")
+        self.assertEqual(proxy.psql("write", "show work_mem", person="dev2").stdout, "4MB\n")
+        self.start_update(session)
+        self.assertTrue(*self.revoked(grant))
+        self.assertFalse(self.is_running(session))
+        for role in session.role, "orders_write":
+            self.assertEqual(self.log_in(role, password="mine").returncode, 2)
+        self.assertIn("permission denied", self.log_in("app", UPDATE).stderr)
+
+        log_id = re.search(r"(?m)^(\S+) STATEMENT: +set role lapse_proxy", self.server.log())[1]
+        lines = map(json.loads, proxy.statements.read_text().splitlines())
+        self.assertEqual({line["backend"] for line in lines if line.get("log_id") == log_id}, {session.pid})
+
+    def test_G5_an_action_whose_role_can_log_in_fails_the_revocation(self):
+        proxy, grant = self.start_proxy(), self.grant("write")
+        self.run_as("admin", "alter role orders_write login")
+        self.connect(proxy).ask("alter role current_user password 'mine'")
+        self.assertFalse(self.revoked(grant)[0])
+        self.assertEqual(self.log_in("orders_write", password="mine").returncode, 0)
+        self.run_as("admin", "alter role orders_write nologin")
+        self.wait_enforced(grant)
+
+    def test_G11_a_user_whose_lock_blocks_the_creation_of_roles_is_terminated(self):
+        """Each statement acquires its lock before the privileges are checked. It keeps the lock while the server sends
+        the error, which is too long for a client that does not read."""
+        self.proxy, _ = self.start_proxy(), self.grant()
+        self.connect_bystander(self.proxy)
+        for statement in (
+            "comment on role orders_write is null",
+            "create trigger t after insert on pg_authid execute function f()",
+        ):
+            reader = self.client()
+            reader.send(query(f"do $$begin execute '{statement} --' || repeat('x', 30000000); end$$"))
+            eventually("the statement has failed", lambda: f"{statement} --xxx" in self.server.log())
+            self.assertEqual(self.proxy.psql("write", "table orders", person="dev2").stdout, "new\n")
+            eventually("the reader is terminated", lambda: not self.is_running(reader))
+
+    def test_G8_unused_roles_are_dropped_unless_they_own_objects(self):
+        self.disable_prepared_transactions()
+        proxy, grant = self.start_proxy(), self.grant("write")
+        bystander, owner = self.connect_bystander(proxy), self.connect(proxy)
+        self.assertEqual(owner.ask("set role none; select lo_from_bytea(4711, 'kept')"), "4711")
+        self.assertTrue(*self.revoked(grant))
+        invalid = proxy.conninfo("write", person="dev2") + " options=-cwork_mem=0"
+        for _ in range(3):
+            self.assertIn("work_mem", run("psql", "-Xc", "", invalid, check=False).stderr)
+        self.assertEqual(self.roles("rolcanlogin"), set())
+
+        def has_only(*roles):
+            last = proxy.psql("write", "select session_user", person="dev2").stdout.strip()
+            return self.roles() == {last, *roles}
+
+        eventually("later logins drop the other roles", lambda: has_only(bystander.role, owner.role))
+        self.assertEqual(self.roles("not pg_has_role(oid, 'orders_write', 'member')"), {owner.role})
+        self.assertEqual(self.server.sql("select encode(lo_get(4711), 'escape')", "orders"), "kept")
+
+        # Later logins do not try to change the role again, because they would then write a new version of its row.
+        version = f"select xmin, xmax from pg_authid where rolname = '{owner.role}'"
+        before = self.server.sql(version)
+        code, output = self.check()
+        self.assertEqual((code, self.server.sql(version)), (0, before), output)
+        self.assertIn(f"cannot be dropped while objects depend on them: {owner.role}.", output)
+        standing = "".join(line for line in output.splitlines() if "standing access" in line)
+        self.assertIn("app", standing)
+        self.assertNotIn("lapse_session_", standing)
+        self.run_as("lapse_proxy", re.search(r"as lapse_proxy: (.*)", output)[1])
+        eventually("a later login drops the role", lambda: has_only(bystander.role))
+
+    def test_G5_prepared_transactions_are_rolled_back_also_after_the_session_role_was_dropped(self):
+        proxy, sibling = self.start_proxy(), self.start_proxy("sibling")
+        self.connect_bystander(proxy)
+        for switch, is_dropped in ("reset role", True), ("set role none", False):
+            grant, watchdog = self.grant("write"), self.watchdog_of(proxy)
+            session = self.connect(proxy)
+            self.assertEqual(session.ask(f"{switch}; begin; {UPDATE}; prepare transaction 'later'"), "")
+            os.kill(watchdog, signal.SIGSTOP)
+            try:
+                self.server.sql(f"select pg_terminate_backend({session.pid}, 60000)")
+                last = sibling.psql("write", "select session_user", person="dev2").stdout.strip()
+                self.assertEqual((last in self.roles(), session.role in self.roles()), (True, not is_dropped))
+            finally:
+                os.kill(watchdog, signal.SIGCONT)
+            self.revoked(grant)
+            self.wait_enforced(grant)
+            self.assertEqual(self.server.sql("select gid from pg_prepared_xacts"), "")
+
+    # --- crashes ------------------------------------------------------------------------------------------------------
+
+    def test_G5_a_crash_before_any_step_of_a_login_leaves_no_usable_login(self):
+        relay = Relay(self, self.server)
+        proxy, grant = self.start_proxy(server=f"unix:{relay.path}"), self.grant("write")
+        self.connect_bystander(self.start_proxy("sibling"))
+        attack = "set role none; alter role current_user password 'mine'"
+        for step in STEPS:
+            eventually("the proxy admits the user", lambda: proxy.psql("write", "").returncode == 0)
+            relay.hooks[step] = lambda: self.crash(proxy) or True
+            self.assertEqual(proxy.psql("write", attack).returncode, 2, step)
+            eventually("the proxy has been killed", lambda: proxy.process is None and not relay.hooks)
+            for role in self.roles():
+                self.assertEqual(self.log_in(role, password="mine").returncode, 2, step)
+            proxy.start()
+        self.revoked(grant)
+        self.wait_enforced(grant)
+        self.assertEqual(self.server.sql("select count(*) from pg_stat_activity where usename ^@ 'lapse_sess'"), "1")
+
+        # Two crashes have left a role with LOGIN. Another login could still be using it until it expires.
+        left = self.roles("rolcanlogin")
+        self.assertEqual((len(left), left), (2, self.roles("rolcanlogin and rolvaliduntil < now() + '1 min'")))
+        self.server.sql("".join(f"alter role {role} valid until '2000-01-01';" for role in left))
+        eventually(
+            "later logins drop the expired roles",
+            lambda: proxy.psql("write", "", person="dev2").returncode == 0 and not left & self.roles(),
+        )
+
+    def test_G5_a_restarted_proxy_terminates_its_orphans_and_no_session_of_a_sibling(self):
+        proxy, grant = self.start_proxy(), self.grant("write")
+        self.connect_bystander(self.start_proxy("sibling"))
+        sessions = ordinary, expelled, dropped = [self.connect(proxy) for _ in range(3)]
+        self.assertEqual(ordinary.ask("set role none; begin; select from orders; prepare transaction 'later'"), "")
+        for session in sessions:
+            session.ask("reset role; set client_connection_check_interval = 0")
+            session.send("select pg_sleep(600)")
+        sleeping = "select count(*) from pg_stat_activity where wait_event = 'PgSleep'"
+        eventually("the statements are running", lambda: self.server.sql(sleeping) == "3")
+        self.crash(proxy)
+        self.run_as("lapse_proxy", f"revoke orders_write from {expelled.role}; drop role {dropped.role}")
+        self.assertFalse(self.revoked(grant)[0])
+        self.assertEqual(self.server.sql(sleeping), "3")
+        proxy.start()
+        self.wait_enforced(grant)
+        self.assertEqual(self.server.sql(f"{sleeping} union all select count(*) from pg_prepared_xacts"), "0\n0")
+
+    def test_G5_a_proxy_without_session_roles_resolves_no_exposure_of_one_with_them(self):
+        proxy, grant = self.start_proxy(), self.grant("write")
+        self.connect(proxy)
+        self.crash(proxy)
+        self.assertFalse(self.revoked(grant)[0])
+        logged, other = len(proxy.log()), self.start_proxy(**{"session-roles": "no"})
+        eventually("the other proxy has scanned its server", lambda: SCAN_COMPLETE in other.log()[logged:])
+        self.assertTrue(*self.revoked(self.grant(subject="user:dev2")))  # The receipt follows the scan's report.
+        self.assertFalse(self.is_enforced(grant))
+        other.stop(signal.SIGINT)
+        self.start_proxy()
+        self.wait_enforced(grant)
+
+    def test_G5_a_failover_during_a_login_leaves_no_usable_login(self):
+        standby, relay = self.enterContext(Standby(self.server, hba=HBA)), Relay(self, self.server)
+        self.assertIn("cannot create roles on a standby", self.check(server=f"unix:{standby.socket}")[1])
+        proxy, grant = self.start_proxy(server=f"unix:{relay.path}"), self.grant("write")
+        old = self.connect(proxy)
+        self.start_update(old)
+
+        def fail_over():
+            (role,) = self.roles("rolcanlogin")
+            eventually("the standby has the new role", lambda: self.roles("rolcanlogin", standby) == {role})
+            standby.promote()
+            relay.server = standby
+
+        # The session reaches the new primary, and its role loses LOGIN only on the old one.
+        relay.hooks[STEPS[1]] = fail_over
+        done = proxy.psql("write", "set role none; alter role current_user password 'mine'")
+        self.assertIn("cannot verify that the session's role has lost LOGIN", done.stderr)
+        (role,) = self.roles("rolcanlogin", standby)
+        self.assertIn("password authentication failed", self.log_in(role, password="mine", server=standby).stderr)
+
+        bystander, new = self.connect_bystander(proxy), self.connect(proxy)
+        self.assertTrue(self.is_running(old))
+        self.assertTrue(*self.revoked(grant))
+        self.assertFalse(self.is_running(old))
+        self.assertEqual((standby.backends(new.role), standby.backends(bystander.role)), ([], [bystander.pid]))
+
+    # --- --check ------------------------------------------------------------------------------------------------------
+
+    def test_check_prints_the_statements_that_are_missing(self):
+        self.disable_prepared_transactions()
+        self.run_as(
+            "admin",
+            "alter role lapse_proxy nocreaterole; revoke pg_signal_backend, pg_read_all_stats from lapse_proxy; "
+            "alter role orders_read login valid until '1970-01-01'; grant orders_read to app",
+        )
+        first = {
+            "ALTER ROLE lapse_proxy CREATEROLE",
+            "GRANT pg_signal_backend TO lapse_proxy",
+            "GRANT pg_read_all_stats TO lapse_proxy",
+            "ALTER ROLE orders_read NOLOGIN",
+            "REVOKE orders_read FROM app",
+        }
+        rounds = [first]
+        if major_version() >= 16:
+            self.run_as("admin", "grant orders_write to lapse_proxy with inherit true")
+            first.add("REVOKE orders_write FROM lapse_proxy")
+            rounds.append({"GRANT orders_write TO lapse_proxy WITH ADMIN TRUE, INHERIT FALSE, SET FALSE"})
+        for statements in rounds:
+            code, output = self.check()
+            printed = re.findall(r"(?m): ((?:GRANT|REVOKE|ALTER) (?!TEMPORARY).*)$", output)
+            self.assertEqual((code, set(printed)), (1, statements), output)
+            self.run_as("admin", "; ".join(printed))
+        self.assertEqual(self.check()[0], 0)
+
+    def test_check_and_the_scanner_report_a_member_of_a_session_role(self):
+        self.disable_prepared_transactions()
+        self.grant("write")
+        session = self.connect(self.start_proxy())
+        self.run_as("lapse_proxy", f"grant {session.role} to app")
+        code, output = self.check()
+        self.assertEqual(code, 1)
+        self.assertIn(f"app can become orders_write without the proxy: REVOKE {session.role} FROM app", output)
+        self.assertRegex(output, f"app.* is a member of orders_write through {session.role}")
+
+    def test_check_calls_the_functions_that_revocations_need(self):
+        self.disable_prepared_transactions()
+        for function in "pg_current_wal_lsn", "pg_terminate_backend":
+            self.server.sql(f"revoke execute on function {function} from public", "orders")
+            code, output = self.check()
+            self.assertEqual(code, 1)
+            self.assertRegex(output, f"a statement that revocations need: .*denied for function {function}")
+            self.server.sql(f"grant execute on function {function} to public", "orders")
+
+    def test_check_reports_the_temporary_privilege_until_the_guide_revokes_it(self):
+        self.disable_prepared_transactions()
+        self.grant("write")
+        proxy, create = self.start_proxy(), "create function pg_temp.f() returns int return 1"
+        self.assertEqual(self.connect(proxy).ask(create), "")
+        code, output = self.check()
+        self.assertEqual(code, 0, output)
+        self.assertIn("REVOKE TEMPORARY ON DATABASE orders FROM PUBLIC, orders_write", output)
+        self.run_as("admin", from_guide("TEMPORARY", heading="## Revoke the TEMPORARY privilege"))
+        self.assertNotIn("TEMPORARY", self.check()[1])
+        self.assertIn("permission denied", self.connect(proxy).ask(create))
+        self.run_as("app", create)
