@@ -1,9 +1,8 @@
 """Upgrades a deployment of the previous release under load, rolls it back, upgrades it again and raises the feature
-level. Each step is a round with the users and the oracles of main.py. tests/releases/upgrade.sh builds the previous
-release and runs this program."""
+level if this release has a new one. Each step is a round with the users and the oracles of main.py.
+tests/releases/upgrade.sh builds the previous release and runs this program."""
 
 import argparse
-import contextlib
 import functools
 import os
 import pathlib
@@ -74,6 +73,13 @@ def read_levels(run):
     return {cluster.status(node).level for node in cluster.nodes}
 
 
+def can_raise_level(run):
+    """Returns whether a node supports a higher feature level than the cluster's."""
+    (level,) = read_levels(run)
+    cluster = run.deployment.cluster
+    return any(member.level > level for member in cluster.status(cluster.leader()).nodes)
+
+
 def check_level_is_refused(run, outdated):
     """Checks that `lapse cluster upgrade` fails, and that it names exactly the enforcement points in `outdated`."""
     levels = read_levels(run)
@@ -86,39 +92,19 @@ def check_level_is_refused(run, outdated):
 def check_level_is_current(run):
     levels = read_levels(run)
     run.deployment.cluster.lapse("operator", "cluster", "upgrade")
-    assert read_levels(run) == levels, "this version has a new feature level; omit --same-level"
-
-
-def count_second_streams(run):
-    return sum(node.metric("lapse_second_streams") for node in run.deployment.cluster.nodes)
-
-
-def lock_twice(cluster):
-    """Sets an indefinite and then a short lock on an unused name. Returns the second command's standard error, and the
-    reason of the resulting lock."""
-    command = "operator", "lock", "subject", "user:unused", "--yes", "--until", "committed", "--reason"
-    cluster.lapse(*command, "indefinite")
-    message = cluster.lapse(*command, "short", "--duration", "1h").stderr
-    (lock,) = cluster.call("operator", "Locks", "List", prefix="subject:user:unused").locks
-    return message, lock.reason
+    assert read_levels(run) == levels
 
 
 def raise_level(run):
-    """Also checks that the rules of the new level begin with the level, and without a restart."""
     cluster = run.deployment.cluster
     (level,) = read_levels(run)
     time.sleep(STEP_INTERVAL_S)
-    message, reason = lock_twice(cluster)
-    assert "replaces this longer lock" in message and reason == "short", message
     cluster.lapse("operator", "cluster", "upgrade")
     eventually("all nodes are at the next feature level", lambda: read_levels(run) == {level + 1})
-    message, reason = lock_twice(cluster)
-    assert "stays in force" in message and reason == "indefinite", message
-    eventually("each point has a second stream", lambda: count_second_streams(run) == len(run.deployment.points))
     time.sleep(STEP_INTERVAL_S)
 
 
-def play_steps(run, previous, has_same_level):
+def play_steps(run, previous):
     """The rollback has the same order as the first upgrade, so that the nodes of each release restart while the
     enforcement points of each release are connected."""
     nodes, points = run.deployment.nodes, run.deployment.points
@@ -136,30 +122,29 @@ def play_steps(run, previous, has_same_level):
         play(name, functools.partial(restart, run, members, build), members)
 
     install("upgrade the nodes", nodes, BUILD)
-    if not has_same_level:
+    has_new_level = can_raise_level(run)
+    if has_new_level:
         check_level_is_refused(run, points)
     install("upgrade the enforcement points", points, BUILD)
     install("roll back the nodes", nodes, previous)
-    # Release 0.7.0 cannot verify the exposure of a newer instance. The next round must resolve it.
-    with contextlib.nullcontext() if has_same_level else unittest.mock.patch.object(run, "wait_resolved"):
-        install("roll back the enforcement points", points, previous)
+    install("roll back the enforcement points", points, previous)
     install("upgrade all but one enforcement point", other_points, BUILD)
     install("upgrade the nodes again", nodes, BUILD)
-    if not has_same_level:
+    if has_new_level:
         check_level_is_refused(run, [last_point])
     install("upgrade the last enforcement point", [last_point], BUILD)
-    if has_same_level:
-        check_level_is_current(run)
-    else:
+    if has_new_level:
         play("raise the feature level", functools.partial(raise_level, run))
         install("restart the nodes at the new level", nodes, BUILD)
+    else:
+        check_level_is_current(run)
     run.oracles.check_coverage(points)
 
 
 def main(options):
     run = Run(PreviousDeployment(options.previous))
     try:
-        play_steps(run, options.previous, options.same_level)
+        play_steps(run, options.previous)
     except Aborted:
         run.print_round()
     if options.keep:
@@ -176,7 +161,6 @@ if __name__ == "__main__":
     parser.add_argument(
         "previous", type=lambda path: pathlib.Path(path).resolve(), help="the build directory of the previous release"
     )
-    parser.add_argument("--same-level", action="store_true", help="the previous release has the current feature level")
     parser.add_argument("--keep", metavar="DIRECTORY", help="copy the whole timeline and all logs to this directory")
     chosen = parser.parse_args()
     sandbox.run(lambda: main(chosen))

@@ -44,7 +44,7 @@ class Case(typing.NamedTuple):
 
     @property
     def needs_previous_release(self):
-        """Only a cluster that an earlier release has created has a feature level to raise."""
+        """Only a cluster that an earlier release has created can have a feature level to raise."""
         return self.fault == "previous" or self.command == "upgrade"
 
 
@@ -179,6 +179,11 @@ class Site:
 
     def status(self):
         return self.cluster.call("operator", "Cluster", "Status", self.leader)
+
+    def has_newest_level(self):
+        """An upgrade changes nothing, and is accepted, if the previous release has the current feature level."""
+        status = self.status()
+        return status.level == max(member.level for member in status.nodes)
 
     def read_voters(self):
         return {member.id: member.address for member in self.status().nodes if member.role == "voter"}
@@ -331,7 +336,7 @@ class Site:
             raise Inconclusive
         if self.model.case.command == "sigterm":
             self.check_hand_over()
-        elif self.model.is_harmless():
+        elif self.model.is_harmless() or (self.model.case.command == "upgrade" and self.has_newest_level()):
             self.check_acceptance()
         else:
             self.check_refusal()

@@ -44,12 +44,19 @@ open_connection() {
   head -n 1 <&9 | grep ' 200 '
 }
 has_connection() { local code=0; timeout 1 cat <&9 >/dev/null || code=$?; [ $code = 124 ]; }
-# closes_connection COMMAND...: asserts that the command closes a valid connection, and leaves no exposure of its grant.
-closes_connection() {
+# keeps_connection DIRECTORY VERSION: asserts that the agent in this directory inherits a valid connection, and closes it on a revocation.
+# The other packages stay, because a restart of the only node could outlast the agent's lease.
+keeps_connection() {
+  local pid
   open_connection
-  "$@" 9>&-
+  pid=$(main_pid lapse-agent)
+  dpkg --force-confold --install "$1"/lapse-{client,agent}_*.deb 9>&-
+  [ "$(main_pid lapse-agent)" != "$pid" ]
+  eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
+  "/proc/$(main_pid lapse-agent)/exe" --version | grep -F " $2"
+  has_connection
+  lapse revoke "$grant" --reason test --wait
   ! has_connection || return 1
-  lapse revoke "$grant" --reason test
 }
 
 # has_release VERSION: asserts that all programs are of this release, and that the enabled services run these programs.
@@ -61,7 +68,7 @@ has_release() {
     [[ $(readlink "/proc/$(main_pid "$unit")/exe") =~ ^/usr/s?bin/lapse[a-z-]*$ ]] # The link to a replaced file has a suffix.
   done
   [ -z "$(dpkg --audit)" ]
-  # An older agent dies of SIGUSR2 without closing anything, and cannot use the descriptors of a newer one.
+  # Each agent has handled SIGUSR2, and its successor has used its descriptors.
   ! journalctl -o cat -u lapse-agent -u lapse-pam-agent | grep 'status=12/USR2\|another agent is using it' || return 1
   grep -x '# mine' /etc/lapse/lapsed.conf
   ls /var/lib/lapse-{agent,mcp-stdio,probe,proxy}/mine
@@ -97,11 +104,11 @@ apt-get update
 # The upgrades below concern only Lapse, because Debian's mirror is unreachable.
 apt list --upgradable 2>/dev/null | sed -n 's,/.*,,p' | xargs --no-run-if-empty apt-mark hold
 apt-get install --yes curl
-# A machine that was installed before 0.7.0 has the metapackage, and the others as its dependencies.
+# A machine with the metapackage has the others as its dependencies.
 install_old lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy,server}
 apt-mark auto lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy}
 END
-  printed_commands "$previous/docs/guides/tutorial-node.md" | on_old
+  root=$previous runbook docs/getting-started/install.md "Start a node" | on_old
 }
 
 # Starts every service of the old release, and a database session that does not use Lapse.
@@ -186,36 +193,21 @@ END
     on_old <<<"$roll_back; has_release $previous_version; enforces"
   done
 
-  say "an upgrade of the agent from $version to itself keeps a connection, and a rollback closes it"
+  say "a rollback of the agent to $previous_version and an upgrade from it keep a connection"
   on_old <<END
 $documented -o Dir::Etc::SourceParts=/nonexistent
-open_connection
-pid=\$(main_pid lapse-agent)
-dpkg --install new/lapse-agent_*.deb 9>&-
-[ "\$(main_pid lapse-agent)" != "\$pid" ]
-eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
-has_connection
-lapse revoke "\$grant" --reason test --wait
-! has_connection || exit 1
-closes_connection $roll_back
+keeps_connection old $previous_version
+keeps_connection new $version
 END
 
-  say "a rollback to $candidate_version and an upgrade from it close a connection, and all services run afterwards"
-  rm "$work"/old1/disk/root/old/*.deb
-  cp "$candidate-packages"/*.deb "$work/old1/disk/root/old"
-  on_old <<END
-$documented -o Dir::Etc::SourceParts=/nonexistent
-closes_connection $roll_back
-has_release $candidate_version
-enforces
-closes_connection $documented -o Dir::Etc::SourceParts=/nonexistent
-END
-
-  say "all services run at the new feature level"
+  say "all services run at the newest feature level"
   on_old <<END
 has_release $version
-! lapse cluster upgrade >refused 2>&1 || exit 1
-grep 'point mcp-tickets' refused
+# The gateway still runs the previous release, so it blocks a new level.
+if ! lapse cluster upgrade --dry-run | grep 'is at feature level .*, the highest'; then
+  ! lapse cluster upgrade >refused 2>&1 || exit 1
+  grep 'point mcp-tickets' refused
+fi
 $(grep -oP '`\Ksystemctl try-restart[^`]*' "$root/docs/operations/upgrade.md")
 eventually lapse cluster upgrade
 eventually responds 401 --data {} http://127.0.0.1:7490/mcp

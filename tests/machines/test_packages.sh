@@ -4,7 +4,7 @@
 # Installs the packages in DIR (default: build-packages, the output of scripts/package) on a fresh Debian 12, and runs the commands of
 # docs/guides/tutorial-*.md unchanged. Then it upgrades, removes and purges the packages. The machine is a container (see
 # tests/machines/machines.sh). The script requires root and takes several minutes. It first tests the apt repository, and with --repository
-# nothing else. Finally it upgrades a machine from the packages of 0.7.0 and 1.0.0-rc.1, which it builds from the Git history, and with
+# nothing else. Finally it upgrades a machine from the packages of the previous release, which it builds from the Git history, and with
 # --upgrade it does nothing else.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
@@ -22,7 +22,6 @@ dir=$(realpath "${1:-$root/build-packages}")
 
 if [ "$only" != --repository ]; then
   package_previous_release
-  package_candidate
   machine_upgrades=("$previous-packages"/*.deb)
 fi
 machines_begin "$dir" fresh

@@ -1,17 +1,10 @@
 # Provides the sources of the previous release for upgrade tests. Source this file after scripts/lib.sh.
 # shellcheck shell=bash disable=SC2154
 
-previous_commit=7d5f142f45592cb1464834ab033cd4278baa280a
+previous_commit=1944a5aab5e01786b52a130a1a414905cb312cd2
 # shellcheck disable=SC2034 # The tests read it.
-previous_version=0.7.0
+previous_version=1.0.0~rc.2
 previous=$root/build-previous/$previous_commit
-# Release 1.0.0-rc.1, which has the current feature level.
-# shellcheck disable=SC2034
-candidate_commit=f4c251d2dd2a7089e647a2b9ec6a6d4ed9b40b65 candidate_version=1.0.0~rc.1
-candidate=$root/build-previous/$candidate_commit
-# Release 0.6.0, which creates clusters at a feature level that is no longer supported.
-# shellcheck disable=SC2034
-older_commit=534515aa0f1d07cc749b32610b3e93a923912081
 
 # Copies the sources from the Git history to $previous, unless they are there. Exits with 77 (skipped) if the history lacks them.
 unpack_previous_release() {
@@ -37,9 +30,4 @@ package_previous_release() {
     DEB_BUILD_OPTIONS='noopt noautodbgsym' DEB_CFLAGS_APPEND=-g0 dpkg-buildpackage -B -us -uc
   rm -rf "$new/source"
   mv "$new" "$previous-packages"
-}
-
-# Builds the Debian packages of the candidate in $candidate-packages.
-package_candidate() {
-  previous_commit=$candidate_commit previous=$candidate package_previous_release
 }

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.external
 
 
 def create_previous_cluster(previous):
-    """Returns a cluster with one node of the previous release, and thus at the previous feature level."""
+    """Returns a cluster with one node of the previous release."""
     previous_programs = unittest.mock.patch.object(harness, "LAPSED", previous / "node/lapsed")
     with previous_programs:
         cluster = Cluster(nodes=1)

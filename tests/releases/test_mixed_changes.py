@@ -1,4 +1,4 @@
-"""Runs the cases of tests/fault/planned_changes.py that need release 0.7.0, whose build is in LAPSE_PREVIOUS_BUILD."""
+"""Runs the cases of tests/fault/planned_changes.py that need the previous release, built in LAPSE_PREVIOUS_BUILD."""
 
 import os
 import pathlib
