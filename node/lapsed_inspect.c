@@ -5,7 +5,6 @@
 
 #include "base/clock.h"
 #include "node/lapsed.h"
-#include "proto/command/levels.h"
 #include "raft/consensus/members.h"
 #include "raft/log/backup_file.h"
 #include "store/store.h"
@@ -74,8 +73,7 @@ int lapsed_inspect(int n, char **args)
     if (!lapse_is_ok(backup_open(args[0], &meta, &store, &error)))
         return lapsed_fail(&error);
     print_backup(&meta, store);
-    const lapse_result result = level_require_supported(store_level(store), "the backup", "restore it", &error);
     blob_unref(meta.configuration);
     store_free(store);
-    return lapse_is_ok(result) ? EX_OK : lapsed_fail(&error);
+    return EX_OK;
 }

@@ -11,7 +11,6 @@
 #include "node/audit/db/audit_db.h"
 #include "node/config/bootstrap.h"
 #include "node/lapsed.h"
-#include "proto/command/levels.h"
 #include "raft/peers/directory_ids.h"
 #include "raft/replica/new_epoch.h"
 
@@ -110,9 +109,6 @@ static lapse_result begin_audit(const char *data_dir, const struct store *store,
 static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, const struct restore_plan *plan,
                                 struct lapse_error *error)
 {
-    lapse_result result = level_require_supported(store_level(base->store), "this node", "recover it", error);
-    if (!lapse_is_ok(result))
-        return result;
     char cluster[CLUSTER_ID_SIZE];
     struct new_epoch epoch = {.address = plan->address,
                               .served = plan->operator_id,
@@ -124,7 +120,7 @@ static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, cons
     /* Discard the directory ids of all other nodes, which must join as new nodes from now on, and record that this
      * directory belongs to this node. */
     struct directory_ids empty_ids = {.disk = disk};
-    result = directory_ids_save(&empty_ids, error);
+    lapse_result result = directory_ids_save(&empty_ids, error);
     if (lapse_is_ok(result) && plan->from != NULL)
         result = begin_audit(plan->data_dir, base->store, error);
     if (lapse_is_ok(result))

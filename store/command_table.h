@@ -77,6 +77,6 @@ const struct command_spec *command_spec_of(enum command_type type);
 /* Returns the resources that a decoded command requires in the store's current state. */
 enum command_needs command_needs_of(const struct store *store, const struct command *command);
 /* Returns whether a decoded command can do nothing but end access. For some commands, that depends on the content. */
-bool command_only_ends_access(const struct store *store, const struct command *command);
+bool command_only_ends_access(const struct command *command);
 
 #endif

@@ -300,8 +300,9 @@ static void start_cluster(void)
     }
     elect_leader(&world.nodes[0]);
     const struct slice admin = slice_str("user:ops");
-    commit_command((struct command){.type = COMMAND_INIT,
-                                    .init = {.epoch = 1, .cluster = slice_str("bench"), .first_operator = admin}});
+    commit_command((struct command){
+        .type = COMMAND_INIT,
+        .init = {.epoch = 1, .feature_level = LEVEL_OLDEST, .cluster = slice_str("bench"), .first_operator = admin}});
     run_for(TURN_MS);
     for (size_t i = 0; i < ARRAY_LEN(bindings); i++)
         commit_command(

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/policy/policy.h"
 #include "store/store.h"
 
@@ -105,7 +106,8 @@ static void open_policy(struct store *store, const char *name)
 static struct store *new_store(void)
 {
     struct store *store = store_new(&(struct store_options){.ended_grants_max = 4000000});
-    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("bench")}};
+    struct command init = {.type = COMMAND_INIT,
+                           .init = {.epoch = 1, .feature_level = LEVEL_OLDEST, .cluster = slice_str("bench")}};
     init.init.first_operator = slice_str("user:root");
     apply_command(store, init, START_MS);
     set_roles(store, "user:dev*", ROLE_REQUESTER);

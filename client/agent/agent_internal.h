@@ -44,7 +44,7 @@ struct agent {
     /* The directory for programs or connections, below point.state-directory; "" if there is none. */
     char directory[AGENT_PATH_SIZE + sizeof "/connections"];
     /* The locks on point.state-directory and on the directory for connections, or -1. The agent holds them until its
-     * process exits. An agent of release 0.7.0 takes only the second lock. */
+     * process exits. */
     int state_lock, directory_lock;
     /* The network namespace and the ports, which are a part of the location of connections. */
     char ports_detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];

@@ -15,8 +15,8 @@
  * A run ends when the cache loses the grant, because the cache never moves back. For a point that synchronizes first,
  * `registered` stands for its activation.
  *
- * The store forgets an ended instance, which may then ask for a second registration. Either the node or the guard may be
- * of release 0.6.0, which has neither P1_ENDED nor P1_CACHE, so each of these rules must suffice alone.
+ * The store forgets an ended instance, which may then ask for a second registration. Either the node may lack
+ * P1_ENDED, or the guard P1_CACHE, so each of these rules must suffice alone.
  *
  * Each rule can be removed, and tests/repository/check_model.py verifies that Spin then finds a violation. To see one:
  *   spin -DLEFT_OUT=P3 -search -bfs docs/model/leases.pml
@@ -68,7 +68,7 @@ bool done;  /* The barrier is complete. */
 /* The point's remaining lease, and the renewal that is in flight to it. */
 byte promise, pong;
 bool cached = true; /* The point's cache has the grant. */
-/* A second registration: 1 if a node of 0.6.0 has committed it, 2 if the guard is of 0.6.0, and 0 if there is none. */
+/* A second registration: 1 if the node lacks P1_ENDED, 2 if the guard lacks P1_CACHE, and 0 if there is none. */
 byte second;
 bool resynced; /* The point has received the resync that precedes the first pong of the second registration. */
 

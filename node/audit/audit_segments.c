@@ -11,7 +11,7 @@
 /* The pause after a failed removal. It exceeds the writer's pause after a failure, so that records are retried too. */
 #define REMOVE_AGAIN_US (2ll * 1000 * 1000)
 #define CLOSE_AGAIN_US (2ll * 1000 * 1000)
-/* The pause between two summaries of older segments, which lack them after an upgrade from 0.6.0. */
+/* The pause between two summaries of closed segments that lack them. */
 #define SUMMARY_PAUSE_US (250ll * 1000)
 #define PACE_US (1000ll * 1000)
 /* Indexes are half of the database's cost. While more than QUICK_RECORDS arrive per second, indexing is deferred for up

@@ -44,7 +44,7 @@ struct core_backup {
     struct core_call *call; /* The call that waits for a chunk, or NULL. */
     int64_t requested_us;
     int64_t begun_ms;      /* In cluster time. */
-    int64_t saved_audit_s; /* The time of the last audit backup in that file. Release 0.7.0 ignores it. */
+    int64_t saved_audit_s; /* The time of the last audit backup in that file. */
     struct side_file file;
     /* `backup_ms` is the time of the newest confirmed backup. `saved_ms` is the value of `backup_ms` in the file
      * `backup`. */

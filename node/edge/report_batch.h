@@ -31,7 +31,7 @@ void report_batch_open(struct edge *edge);
 void report_batch_close(struct edge *edge);
 
 /* Adds a copy of `command`, which is a validated and encoded REPORT_SESSION_START, REPORT_SESSION_END or RECORD_USE
- * with a principal and a request key. The cluster must be at feature level 3 or higher. */
+ * with a principal and a request key. */
 void report_batch_add(struct edge *edge, struct batched_report *report, struct slice command);
 /* Submits the gathered reports to the core. Returns true if it has woken the core. */
 bool report_batch_submit(struct edge *edge);

@@ -247,8 +247,8 @@ static lapse_result require_uses(const struct requirement *at, uint32_t max_uses
 
 static lapse_result require_login(const struct requirement *at, const struct policy_request *request)
 {
-    /* A list of exactly this size loses its last byte, so its last method matches no login. Release 0.5.0 decides in
-     * the same way, so a larger buffer would be a change of a replicated rule. */
+    /* A list of exactly this size loses its last byte, so its last method matches no login. That is a replicated rule,
+     * so a larger buffer would need a new feature level. */
     char by[LIMIT_STEP_PATTERNS];
     struct lapse_error error;
     const struct policy_patterns *ways = &at->rule->login_by;

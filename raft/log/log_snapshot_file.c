@@ -193,7 +193,7 @@ static lapse_result read_blocks(struct snapshot_reader *reader, snapshot_feed_cb
         if (feed != NULL) {
             struct lapse_error cause = {0};
             result = feed(arg, reader->frame.body, &cause);
-            if (result.code == LAPSE_FAILED_PRECONDITION) /* The snapshot is intact but needs a newer program. */
+            if (result.code == LAPSE_FAILED_PRECONDITION) /* The snapshot is intact but needs another release. */
                 return lapse_fail(error, result.code, "%s", cause.message);
             if (!lapse_is_ok(result))
                 return reader_fault(reader, cause.message, error);

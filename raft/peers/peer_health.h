@@ -40,8 +40,7 @@ struct peer_health {
     uint32_t clock_offset_s;                     /* The absolute difference between its wall clock and cluster time. */
     int64_t certificate_expires_s, ca_expires_s; /* The earliest expiry of its own and of its CA certificates. */
     int64_t last_backup_s;                       /* The newest backup that it has a report of, from any node. */
-    /* The remaining members are 0 in a Hello of release 0.7.0. */
-    int64_t last_audit_backup_s; /* Like last_backup_s, for the audit backup. */
+    int64_t last_audit_backup_s;                 /* Like last_backup_s, for the audit backup. */
     /* Bit sets like slow_members, which include the node itself: the members to which it has an outgoing connection,
      * and those of them that respond. */
     uint32_t connected_members, reached_members;

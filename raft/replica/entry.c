@@ -7,8 +7,8 @@
 
 /* Maximum size of an item without its command: tags, lengths, the node and the sequence number. */
 #define ITEM_OVERHEAD 40u
-/* Maximum size of a valid entry. It is part of the log's format, so it must not shrink with LIMIT_ENTRY_BYTES, which
- * was 1 MiB in release 0.5.0. */
+/* Maximum size of a valid entry. It is part of the log's format, so it must not shrink with LIMIT_ENTRY_BYTES. Log
+ * segments can still contain older entries of this size. */
 #define ENTRY_BYTES_MAX (1024u * 1024 + LIMIT_COMMAND_BYTES + ITEM_OVERHEAD)
 _Static_assert(LIMIT_ENTRY_BYTES <= ENTRY_BYTES_MAX, "every node must accept a new entry");
 

@@ -110,8 +110,6 @@ void replica_reads_finish(struct replica *replica, int64_t until_us)
             read->end = 0;
         if (read->index > replica->applied || read->end > replica->applied)
             continue;
-        if (!replica_require_level(replica))
-            break; /* The stop has failed all waiting reads. */
         move_read(reads, read, READ_FINISHED);
     }
     for (uint32_t n = reads->lengths[READ_FINISHED]; n > 0 && !TAILQ_EMPTY(&reads->lists[READ_FINISHED]); n--) {

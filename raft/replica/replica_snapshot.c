@@ -14,7 +14,6 @@
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 
 #define RETRY_US (10ll * 1000 * 1000)
 /* A follower counts as running if it has sent a frame within this time. */
@@ -44,8 +43,7 @@ static uint64_t due_bytes(const struct replica *replica)
  * drop that level's rules. */
 static bool has_old_entries(const struct replica *replica)
 {
-    const uint32_t level = store_level(replica->store);
-    return level >= LEVEL_OLDEST && replica->replay_level < level &&
+    return store_epoch(replica->store) != 0 && replica->replay_level < store_level(replica->store) &&
            tail_at(consensus_tail(replica->core), replica->applied) != NULL;
 }
 

@@ -13,7 +13,7 @@ void events_next_revision(struct store *store);
 /* Increments the revision and emits `event`. */
 void events_emit(struct apply *apply, const struct store_event *event);
 /* Returns true if the command must leave the rest of its batch to a later ADVANCE, because its events have reached
- * `bytes_max`. At the first feature level, only the number of grants limits a batch. */
+ * `bytes_max`. */
 bool events_fill_batch(const struct apply *apply, size_t bytes_max);
 
 #endif

@@ -30,7 +30,7 @@ void barrier_open_scope(struct apply *apply, struct slice scope, const struct se
  * point that terminates no sessions. */
 void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_t point);
 /* Records a receipt of this level for a departed enforcement point in the oldest barriers that wait for it, up to
- * LIMIT_DEPARTURE_RECEIPTS. At feature level 1, there is no limit. */
+ * LIMIT_DEPARTURE_RECEIPTS. */
 void barriers_record_departure(struct apply *apply, uint32_t point, enum receipt_level level);
 
 #endif

@@ -44,7 +44,7 @@ void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *su
 /* Returns true if the cluster or the principal has reached its limit on exposures. */
 bool exposures_are_full(const struct store *store, struct slice principal);
 /* Assigns the ID and emits EXPOSURE_OPENED. If the limit on exposures is reached, merges the exposure into one with a
- * wider scope (E6). From feature level 2 on, TRUNCATED and UNCONFIRMED exposures are never merged. */
+ * wider scope (E6). TRUNCATED and UNCONFIRMED exposures are never merged. */
 void exposure_open(struct apply *apply, const struct exposure *exposure);
 /* Returns false if no grant is in the scope and the window of the exposure. `limit` bounds the grants that it
  * examines. */

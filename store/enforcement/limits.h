@@ -18,8 +18,8 @@
 /* Maximum number of grants that the store examines for the reason in a receipt, or to find that an ended instance needs
  * no exposure with a window. At the limit, the receipt gets the reason, and the exposure is opened. */
 #define LIMIT_EXPOSURE_BRIEF_SCAN 64u
-/* Maximum number of ABSENT exposures with the same scope that list their grants within LIMIT_FLEET_LOSS_MS, from
- * feature level 2. It bounds the work when a fleet of enforcement points is lost at once. */
+/* Maximum number of ABSENT exposures with the same scope that list their grants within LIMIT_FLEET_LOSS_MS. It bounds
+ * the work when a fleet of enforcement points is lost at once. */
 #define LIMIT_FLEET_LISTS 16u
 /* The interval in which the store counts exposures for LIMIT_FLEET_LISTS. */
 #define LIMIT_FLEET_LOSS_MS 10000
@@ -48,8 +48,8 @@
 #define LIMIT_POINT_OWNED_MS (30LL * 24 * 3600 * 1000)
 /* Maximum number of catalogs of one principal. A catalog lists the resources that a proxy serves. */
 #define LIMIT_CATALOGS_PER_PRINCIPAL 128u
-/* Maximum number of barriers in which one command records the receipt of a deregistered enforcement point, from feature
- * level 2. Later commands record the remaining receipts. */
+/* Maximum number of barriers in which one command records the receipt of a deregistered enforcement point. Later
+ * commands record the remaining receipts. */
 #define LIMIT_DEPARTURE_RECEIPTS 512u
 /* Rate limit for audit records of grant usage. On average, an enforcement point may write one record per interval. The
  * interval is this value, or 1 ms for each registered point if that is longer. One point can thus write 100 records a

@@ -140,7 +140,6 @@ lapse_result issuers_apply_remove(struct apply *apply)
     lapse_result result = issuer_decode(was->value, &issuer, apply_error(apply));
     CHECK(lapse_is_ok(result));
     issuer->removed = command->remove_issuer.reason;
-    /* This refusal applies at every feature level, because 0.7.0 aborts instead of applying such a command. */
     if (!lapse_is_ok(object_of(apply, issuer, &last)))
         result = lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
                             "the issuer and the reason for its removal exceed %u bytes; shorten or omit the reason",

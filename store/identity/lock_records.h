@@ -8,8 +8,8 @@
 struct slice locks_format_name(const struct lock *lock, char name[LOCK_NAME_SIZE]);
 /* Sets `other_names` to the current names of the locked person. The names are borrowed from the store. */
 void locks_set_other_names(const struct store *store, struct lock *lock);
-/* Stores a lock with the command's caller and time, and emits LOCKED. From feature level 4, the target's existing lock
- * stays if the new one would shorten it or clear an offboarding. The event then contains the existing lock. */
+/* Stores a lock with the command's caller and time, and emits LOCKED. The target's existing lock stays if the new one
+ * would shorten it or clear an offboarding. The event then contains the existing lock. */
 void locks_put(struct apply *apply, const struct lock *requested);
 /* Updates Lock.other_names in every lock on a name of the person that `principal` refers to. Call it after the person's
  * names have changed. */

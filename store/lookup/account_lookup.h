@@ -11,8 +11,8 @@ struct account accounts_read(const struct object *object);
 const struct object *accounts_find(const struct store *store, struct slice issuer, struct slice id);
 /* Returns true if any account belongs to this issuer. */
 bool accounts_by(const struct store *store, struct slice issuer);
-/* Returns the number of accounts that count against LIMIT_ACCOUNTS. From feature level 3, that excludes the accounts of
- * offboarded and disabled persons. The store must keep those, because they tie the accounts to the persons' locks. */
+/* Returns the number of accounts that count against LIMIT_ACCOUNTS. That excludes the accounts of offboarded and
+ * disabled persons. The store must keep those, because they tie the accounts to the persons' locks. */
 uint32_t accounts_count(const struct store *store);
 /* Like accounts_count(), for the accounts at one issuer. */
 uint32_t accounts_count_at(const struct store *store, struct slice issuer);

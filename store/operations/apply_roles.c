@@ -75,10 +75,10 @@ lapse_result init_validate(const struct command *command, struct lapse_error *er
 {
     if (command->init.epoch == 0 || command->init.epoch > INT64_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "epoch must be between 1 and 2^63-1");
-    if (command->init.feature_level > level_newest())
+    if (command->init.feature_level < LEVEL_OLDEST || command->init.feature_level > level_newest())
         return lapse_fail(error, LAPSE_OUT_OF_RANGE,
-                          "feature level %u is not supported; this node supports at most level %u",
-                          command->init.feature_level, level_newest());
+                          "feature level %u is not supported; this node supports levels %u to %u",
+                          command->init.feature_level, LEVEL_OLDEST, level_newest());
     if (command->init.cluster.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cluster is missing");
     if (command->init.recovery_key.len != 0 && command->init.recovery_key.len != RECOVERY_KEY_BYTES)
@@ -102,7 +102,7 @@ lapse_result apply_init(struct apply *apply)
     memcpy(store->cluster, command->init.cluster.data, command->init.cluster.len);
     store->cluster_len = (uint32_t)command->init.cluster.len;
     domains_begin(store, command->init.local_domain);
-    level_set(store, command->init.feature_level > LEVEL_FIRST ? command->init.feature_level : LEVEL_FIRST);
+    level_set(store, command->init.feature_level);
     if (command->init.recovery_key.len > 0)
         objects_write(store,
                       &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY), command->init.recovery_key, 0});

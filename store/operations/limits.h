@@ -19,8 +19,8 @@
 /* Maximum number of a subject's grants that a check examines to explain a denial. For a subject with more grants, the
  * check examines only the newest grants for the resource. The limit never changes whether access is allowed. */
 #define LIMIT_CHECK_SCAN 64u
-/* Maximum number of a subject's active grants for one resource that a node's check examines, from feature level 2. If
- * there are more, and none of the examined grants allows the access, the check fails with RESOURCE_EXHAUSTED. */
+/* Maximum number of a subject's active grants for one resource that a node's check examines. If there are more, and
+ * none of the examined grants allows the access, the check fails with RESOURCE_EXHAUSTED. */
 #define LIMIT_CHECK_ACTIVE_SCAN 10000u
 /* Maximum number of grants, of logins, of locked subjects and of leavers whose names a node considers as suggestions
  * for an unknown name. */

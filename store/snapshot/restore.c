@@ -33,7 +33,7 @@ struct store_restore {
     struct restored_points points;
     struct grant_id last_id;
     struct store_digest digest; /* The digest in the trailer. */
-    uint32_t newer_level;       /* The snapshot's feature level if this program does not support it, or 0. */
+    uint32_t unsupported_level; /* The snapshot's feature level if this program does not support it, or 0. */
 };
 
 struct store_restore *store_restore_begin(const struct store_options *options)
@@ -56,9 +56,12 @@ void store_restore_abort(struct store_restore *restore)
 /* Reports the defect once, with its offset. No more input is accepted afterwards. */
 static lapse_result report_damage(struct store_restore *restore, const char *what, struct lapse_error *error)
 {
-    restore->failure = lapse_failed(restore->newer_level != 0 ? LAPSE_FAILED_PRECONDITION : LAPSE_DATA_LOSS);
-    if (restore->newer_level != 0)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, LEVEL_TOO_OLD, restore->newer_level, level_newest());
+    const uint32_t level = restore->unsupported_level;
+    restore->failure = lapse_failed(level != 0 ? LAPSE_FAILED_PRECONDITION : LAPSE_DATA_LOSS);
+    if (level > level_newest())
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, LEVEL_TOO_OLD, level, level_newest());
+    if (level != 0)
+        return level_require_supported(level, error);
     return lapse_fail(error, LAPSE_DATA_LOSS,
                       "snapshot is damaged at offset %llu: %s; fetch it again or use another one",
                       (unsigned long long)restore->offset, what);
@@ -69,11 +72,11 @@ static const char *read_header(struct store_restore *restore, struct slice bytes
     struct store *store = restore->store;
     struct snapshot_header header = {0};
     bool is_known = snapshot_header_read(bytes, &header);
-    /* A snapshot from a newer version is not reported as corrupt, regardless of its content. The feature level in an
+    /* A snapshot of an unsupported level is not reported as corrupt, regardless of its content. The feature level in an
      * older snapshot format is ignored, because it uses another numbering. */
-    const bool is_newer = header.format_version >= SNAPSHOT_FORMAT_VERSION && header.level > level_newest();
-    restore->newer_level = is_newer ? header.level : 0;
-    if (!is_known || restore->newer_level != 0)
+    const bool is_supported = header.level <= level_newest() && (header.level >= LEVEL_OLDEST || header.epoch == 0);
+    restore->unsupported_level = header.format_version >= SNAPSHOT_FORMAT_VERSION && !is_supported ? header.level : 0;
+    if (!is_known || restore->unsupported_level != 0)
         return "invalid header";
     if (header.format_version != SNAPSHOT_FORMAT_VERSION)
         return "unknown format version";

@@ -298,7 +298,7 @@ int64_t timers_next_due(const struct store *store);
 /* Returns the time of the next activation, or INT64_MAX. */
 int64_t timers_next_activation(const struct store *store);
 /* Returns the slot of the grant whose timer fires next, or 0 if no timer is due at `now_ms`. That is the earliest
- * timer, except that activations come first from feature level 3. */
+ * timer, except that activations come first. */
 uint32_t timers_due(const struct store *store, int64_t now_ms, enum heap_kind *kind);
 /* Prefetches the grants whose timers may be next. */
 void timers_prefetch(const struct store *store);

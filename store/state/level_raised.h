@@ -1,4 +1,5 @@
-/* Finds when the cluster's feature level was raised. */
+/* Finds when a cluster that release 0.5.0 has created left feature level 1. This release never writes that record, but
+ * snapshots contain it permanently. */
 #ifndef LAPSE_STORE_STATE_LEVEL_RAISED_H
 #define LAPSE_STORE_STATE_LEVEL_RAISED_H
 

@@ -307,7 +307,7 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
     digest_put_string(&message, chunks, item->address);
     digest_put(&message, &item->level, sizeof item->level);
     digest_put(&message, &item->use, sizeof item->use);
-    /* The digest of an instance without an activation is the same as at the first feature level. */
+    /* The digest is a replicated format, in which an instance without an activation lacks this member. */
     if (item->synchronizing || u48_get(item->activation_revision) != 0)
         digest_put(&message, &item->activation_revision, sizeof item->activation_revision);
     if (item->confined)

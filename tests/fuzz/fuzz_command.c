@@ -153,8 +153,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!lapse_is_ok(command_decode(slice_of(data, size), &command)))
         return 0;
     check_round_trip(&command);
-    apply_at_level(level_newest(), command);
-    /* Nodes apply the older rules when they replay a log. The input's size selects one older level. */
-    apply_at_level(LEVEL_FIRST + (uint32_t)(size % (level_newest() - LEVEL_FIRST)), command);
+    for (uint32_t level = LEVEL_OLDEST; level <= level_newest(); level++)
+        apply_at_level(level, command);
     return 0;
 }

@@ -12,11 +12,6 @@ from tests.support.harness import BUILD, ROOT, run
 
 LIBRARY = BUILD / "client" / "liblapse.so"
 HEADERS = [*sorted((ROOT / "client/lib/include").glob("*.h")), ROOT / "base/result.h", BUILD / "client/lapse_types.h"]
-# These fields were integers up to 0.7.0. An enum has the same encoding, and JSON accepts its numbers.
-RETYPED = {
-    **{f"lapse.v1.{name}Request.wait": ".lapse.v1.WaitLevel" for name in ("Lock", "Offboard", "ConfirmHold", "LogOut")},
-    "lapse.v1.AuditFilter.types": ".lapse.v1.EventType",
-}
 
 
 def compile_schema():
@@ -106,8 +101,7 @@ def find_schema_breaks(released, current):
     return [
         f"{name} was {was}, and is now {now.get(name, 'missing')}"
         for name, was in list_definitions(released).items()
-        if not f"{name}.".startswith(deprecated)
-        and now.get(name) != (was.replace("TYPE_UINT32", RETYPED[name]) if name in RETYPED else was)
+        if not f"{name}.".startswith(deprecated) and now.get(name) != was
     ]
 
 

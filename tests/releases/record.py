@@ -212,29 +212,9 @@ def record_peer(release, expected, snapshot):
         }
 
 
-def record_raised(release):
-    """Raises the feature level of an earlier release's data directory, and writes raised.tar.xz and raised.json."""
-    with RecordedCluster(json.loads((release / "expected.json").read_text())["time_s"]) as cluster:
-        cluster.unpack(release)
-        cluster.start_node()
-        points = json.loads(
-            cluster.lapse("ops", "cluster", "upgrade", "--dry-run", "--output", "json", code=None).stdout
-        )
-        cluster.lapse("ops", "cluster", "upgrade", *(f"--skip-point={each['id']}" for each in points.get("points", [])))
-        (status,) = cluster.query("cluster", "status")
-        assert cluster.node.kill(signal.SIGTERM) == 0
-        write_archive(release / "raised.tar.xz", cluster.dir, ["node1", "agent"])
-    state = {key: status[key] for key in ("level", "revision", "digest")}
-    write_json(release / "raised.json", {"time_s": int(status["time_ms"]) // 1000 + 10, "status": state})
-
-
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--raised", metavar="VERSION", help="only raise the feature level of that version's recording")
-    options = parser.parse_args()
+    argparse.ArgumentParser(description=__doc__).parse_args()
     prepare_process()
-    if options.raised:
-        return record_raised(HERE / options.raised)
     run("ninja", "-C", BUILD, "node/lapsed", "client/lapse", "tests/releases/make-history")
     target = HERE / run(LAPSED, "--version").stdout.split()[1]
     with tempfile.TemporaryDirectory() as temporary:

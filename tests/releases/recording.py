@@ -16,7 +16,7 @@ from tests.support.proxies import Process, fetch
 
 HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = sorted(path for path in HERE.glob("[0-9]*") if path.is_dir())
-# The releases that may run beside the current version. The others keep only the recordings of their files.
+# The releases that may run beside the current version. The others keep only a raised data directory.
 SUPPORTED_RELEASES = [release for release in RELEASES if (release / "peer.jsonl").exists()]
 # The peer addresses are part of the recorded Raft configuration, so they cannot be chosen for each run. The nodes
 # listen on other ports.
@@ -88,8 +88,7 @@ class RecordedCluster(Cluster):
                 elif snapshot or path.suffix != ".snapshot":
                     path.touch(mode=0o600)
                     path.write_bytes(archive.extractfile(member).read())
-        for export in ("audit.jsonl", "keys.json"):
-            shutil.copy(release / export, self.dir)
+        shutil.copy(release / "keys.json", self.dir)
         run(LAPSED, "confirm-move", "--data-dir", self.node.dir)
 
     def start_node(self):

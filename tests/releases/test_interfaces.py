@@ -11,7 +11,7 @@ import pytest
 from google.protobuf import descriptor_pb2
 
 from tests.releases import interfaces
-from tests.releases.recording import RELEASES, SUPPORTED_RELEASES
+from tests.releases.recording import HERE, RELEASES, SUPPORTED_RELEASES
 from tests.support.harness import LAPSED, ROOT, run
 
 pytestmark = pytest.mark.no_sanitizer
@@ -42,8 +42,8 @@ class Interfaces(unittest.TestCase):
         current = interfaces.list_event_members(interfaces.compile_schema())
         added = {
             (type_name, member)
-            for release in RELEASES
-            for type_name, members in json.loads((release / "event.json").read_text()).items()
+            for recording in HERE.glob("*/event.json")
+            for type_name, members in json.loads(recording.read_text()).items()
             for member in set(current[type_name]) - set(members)
         }
         table = ROOT / "client/audit/auditor/audit_readable.c"

@@ -14,6 +14,7 @@ from google.protobuf import descriptor_pool, json_format, message_factory
 
 from tests.releases import interfaces, record, stable, wire
 from tests.releases.recording import (
+    HERE,
     PEER_ADDRESSES,
     RELEASES,
     SUPPORTED_RELEASES,
@@ -21,7 +22,7 @@ from tests.releases.recording import (
     is_allowed,
     read_steps,
 )
-from tests.support.harness import LAPSED, WAIT_TIMEOUT_S, eventually, run
+from tests.support.harness import LAPSE, LAPSED, WAIT_TIMEOUT_S, eventually, run
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -87,34 +88,34 @@ class Recordings:
     `description` has their time and state."""
 
     def setUp(self):
-        self.expected = json.loads((self.release / "expected.json").read_text())
-        self.served = json.loads((self.release / self.description).read_text())
-        self.cluster = self.enterContext(RecordedCluster(self.served["time_s"]))
+        self.expected = json.loads((self.release / self.description).read_text())
+        self.cluster = self.enterContext(RecordedCluster(self.expected["time_s"]))
         self.node = self.cluster.node
 
     def assert_compatible(self, recorded, current, name):
         self.assertEqual(list(find_differences(recorded, current, {}, name)), [])
 
-    def assert_audit_is_kept(self, revision):
-        """The audit database has every record up to `revision`, and the recorded export is still valid."""
+    def assert_recorded_state(self):
+        self.assert_compatible(self.expected["status"], self.cluster.query("cluster", "status")[0], "cluster status")
+
+    def assert_audit_is_kept(self):
+        """The audit database has every record, and begins with those of the release's export, if there is one."""
+
+        def read_records(path):
+            lines = map(json.loads, path.read_text().splitlines())
+            return [(line["record"]["event"], line["record"]["hash"]) for line in lines if "record" in line]
+
         cluster = self.cluster
-        recorded, current, keys = cluster.dir / "audit.jsonl", cluster.dir / "current.jsonl", cluster.dir / "keys.json"
-        cluster.lapse("ops", "audit", "verify", recorded, "--keys", keys)
+        current, keys = cluster.dir / "current.jsonl", cluster.dir / "keys.json"
         current.write_text(cluster.output("ops", "audit", "export"))
         keys.write_text(keys.read_text() + cluster.output("ops", "audit", "keys"))
         cluster.lapse(
             "ops", "audit", "verify", current, "--keys", keys, "--head", cluster.dir / "agent/audit-head.json"
         )
-        old, new = (
-            [line["record"] for line in map(json.loads, path.read_text().splitlines()) if "record" in line]
-            for path in (recorded, current)
-        )
-        self.assertEqual(len(new), revision)
-        self.assertEqual(len(old), int(self.expected["status"]["revision"]))
-        self.assertEqual(
-            [(record["event"], record["hash"]) for record in new[: len(old)]],
-            [(record["event"], record["hash"]) for record in old],
-        )
+        records = read_records(current)
+        self.assertEqual(len(records), int(self.expected["status"]["revision"]))
+        for recorded in map(read_records, self.release.glob("audit.jsonl")):
+            self.assertEqual(records[: len(recorded)], recorded)
         self.assertEqual(list(self.node.dir.rglob("*.bad-*")), [])
 
     def test_an_agent_starts_on_its_state_directory(self):
@@ -126,59 +127,53 @@ class Recordings:
         )
 
 
-class OlderRecordings(Recordings):
-    """The further tests of a release whose feature level is no longer supported."""
+class RaisedRecordings(Recordings):
+    """The further tests of an unsupported release, whose data directory 1.0.0-rc.2 has raised to feature level 4. Its
+    snapshot contains old records. Its log and its backup are at the old level."""
 
     archive, description = "raised", "raised.json"
 
     def run_rejected(self, *args):
         done = run(LAPSED, *args, check=False, timeout=WAIT_TIMEOUT_S)
         self.assertEqual(done.returncode, os.EX_CONFIG, done.stderr)
-        self.assertRegex(done.stderr, "requires level 3; .* with Lapse 0.7.0, run `lapse cluster upgrade`")
+        self.assertRegex(
+            done.stderr, "requires level 4; .* with Lapse 1.0.0-rc.2, run `lapse cluster upgrade`, .* release"
+        )
 
-    def assert_stored_state(self):
-        output = run(LAPSED, "recover", "--data-dir", self.node.dir).stdout
-        for key in "cluster", "revision", "digest":
-            self.assertRegex(output, rf"{key} +{self.expected['status'][key]}[,\n]")
-
-    def test_the_data_directory_is_replayed_but_not_served(self):
-        self.cluster.unpack(self.release)
-        self.assert_stored_state()
+    def assert_directory_is_rejected(self):
+        self.run_rejected("recover", "--data-dir", self.node.dir)
         self.run_rejected("recover", "--yes", "--data-dir", self.node.dir)
         self.run_rejected(*self.node.flags())
-        self.assertEqual(len(list(self.node.dir.glob("*.snapshot"))), 1)
-        next(self.node.dir.glob("*.snapshot")).unlink()
-        self.assert_stored_state()
 
-    def test_the_backup_is_rejected(self):
-        self.cluster.unpack(self.release)
+    def test_a_node_starts_on_the_data_directory(self):
+        self.cluster.unpack(self.release, name=self.archive)
+        self.assertIn(self.expected["status"]["digest"], run(LAPSED, "recover", "--data-dir", self.node.dir).stdout)
+        self.cluster.start_node()
+        self.assert_recorded_state()
+        self.assert_audit_is_kept()
+
+    def test_a_log_that_begins_at_an_old_level_is_not_replayed(self):
+        self.cluster.unpack(self.release, name=self.archive)
+        (snapshot,) = self.node.dir.glob("*.snapshot")
+        saved = snapshot.rename(self.cluster.dir / "saved")
+        self.assert_directory_is_rejected()
+        saved.rename(snapshot)  # The rejections have left the data intact.
+        self.cluster.start_node()
+        self.assert_recorded_state()
+        self.assert_audit_is_kept()
+
+    def test_a_log_is_not_replayed_from_a_snapshot_of_an_old_level(self):
+        self.cluster.unpack(self.release, snapshot=False, name=self.archive)
+        backup = self.cluster.dir / "lapse.backup"
+        backup.rename(self.node.dir / record.name_snapshot(backup))
+        self.assert_directory_is_rejected()
+
+    def test_a_backup_of_an_old_level_is_rejected(self):
+        self.cluster.unpack(self.release, name=self.archive)
         backup, target = self.cluster.dir / "lapse.backup", self.cluster.dir / "restored"
         self.run_rejected("inspect", backup)
         self.run_rejected("restore", "--from", backup, "--node-id=1", "--address=127.0.0.1:7401", "--data-dir", target)
         self.assertEqual(list(target.glob("*")), [])
-
-    def start_raised(self, snapshot):
-        """The node must reach the state of release 0.7.0, both by replay and from the snapshot that it then takes."""
-
-        def has_current_snapshot():
-            paths = self.node.dir.glob("*.snapshot")
-            return any(run(LAPSED, "inspect", path, check=False).returncode == 0 for path in paths)
-
-        raised = self.served["status"]
-        self.cluster.unpack(self.release, snapshot, self.archive)
-        self.assertFalse(has_current_snapshot())
-        for _ in range(2):
-            self.cluster.start_node()
-            self.assert_compatible(raised, self.cluster.query("cluster", "status")[0], "cluster status")
-            eventually("the node has a snapshot of the current level", has_current_snapshot)
-            self.assert_audit_is_kept(int(raised["revision"]))
-            self.node.kill()
-
-    def test_a_raised_cluster_starts_from_an_old_snapshot(self):
-        self.start_raised(snapshot=True)
-
-    def test_a_raised_cluster_starts_from_its_log_alone(self):
-        self.start_raised(snapshot=False)
 
 
 class SupportedRecordings(Recordings):
@@ -199,9 +194,6 @@ class SupportedRecordings(Recordings):
             for old, new in zip(recorded, current, strict=True):
                 self.assertFalse(count_values(old) - count_values(new), command)
 
-    def assert_recorded_state(self):
-        self.assert_compatible(self.expected["status"], self.cluster.query("cluster", "status")[0], "cluster status")
-
     def test_a_node_starts_on_the_data_directory(self):
         cluster = self.cluster
         cluster.unpack(self.release)
@@ -211,19 +203,18 @@ class SupportedRecordings(Recordings):
         self.assertIn("snapshot_index", cluster.query("cluster", "status")[0])
         for query in self.expected["queries"]:
             self.assert_recorded_output(query)
-        self.assert_audit_is_kept(int(self.expected["status"]["revision"]))
+        self.assert_audit_is_kept()
 
-    def test_a_short_lock_follows_the_rule_of_the_recorded_feature_level(self):
+    def test_a_short_lock_does_not_replace_a_longer_one(self):
         self.cluster.unpack(self.release)
         self.cluster.start_node()
-        is_old = self.cluster.query("cluster", "status")[0]["level"] < 4
         command = "ops", "lock", "subject", "user:unused", "--yes", "--until", "committed", "--reason"
         self.cluster.lapse(*command, "laptop stolen")
         message = self.cluster.lapse(*command, "failed logins", "--duration", "1h").stderr
-        self.assertIn("replaces this longer lock" if is_old else "stays in force", message)
+        self.assertIn("stays in force", message)
         self.assertIn("until it is lifted: laptop stolen", message)
         (lock,) = self.cluster.query("locks", "--prefix", "subject:user:unused")
-        self.assertEqual(lock["reason"], "failed logins" if is_old else "laptop stolen")
+        self.assertEqual(lock["reason"], "laptop stolen")
 
     def test_the_log_alone_produces_the_same_state(self):
         self.cluster.unpack(self.release, snapshot=False)
@@ -375,7 +366,12 @@ class SupportedRecordings(Recordings):
         self.replay_leader(read_steps(self.release / "peer.jsonl")[1])
 
 
+@pytest.mark.parametrize("export", sorted(HERE.glob("*/audit.jsonl")), ids=lambda path: path.parent.name)
+def test_an_audit_export_is_verified(export):
+    run(LAPSE, "audit", "verify", export, "--keys", export.parent / "keys.json")
+
+
 for directory in RELEASES:
     name = "Release_" + directory.name.replace(".", "_")
-    tests = SupportedRecordings if directory in SUPPORTED_RELEASES else OlderRecordings
+    tests = SupportedRecordings if directory in SUPPORTED_RELEASES else RaisedRecordings
     globals()[name] = type(name, (tests, unittest.TestCase), {"release": directory})

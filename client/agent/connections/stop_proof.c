@@ -70,7 +70,7 @@ bool stop_proof_consume(const char *directory, const char *detail)
     char proof[PROOF_SIZE];
     build_paths(directory, &paths);
     const bool is_valid = format_proof(&paths, detail, proof) && has_content(paths.proof, proof);
-    /* Keep an ID that an earlier release has created since, because its exposure has that location. */
+    /* Keep an ID that has been created since the stop, because its exposure has that location. */
     if (stat(paths.id, &id) == 0 ? id.st_size == 0 : errno == ENOENT)
         (void)rename(paths.saved_id, paths.id);
     (void)unlink(paths.saved_id);

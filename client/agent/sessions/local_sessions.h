@@ -60,7 +60,7 @@ struct local_record {
     char id[LOCAL_SESSION_ID_SIZE];
     struct agent_check_request check; /* The request that admitted the session, without a token. */
     char grant[LOCAL_GRANT_SIZE];
-    struct guard_position admitted; /* Unknown in the records of 1.0.0-rc.1 and earlier releases. */
+    struct guard_position admitted; /* The position at which the session was admitted; zero if it is unknown. */
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     bool end_processes;
     struct local_process client; /* Only `pid` and `start` are stored. */

@@ -163,7 +163,7 @@ static lapse_result apply_flags_to_plan(const struct cli *cli, struct plan *plan
     return lapse_is_ok(result) ? append_list(cli, "agent", plan, "agents", error) : result;
 }
 
-/* Removes one part. The old plan is written first, because a plan of 0.5.0 has no script that uninstalls a part. */
+/* Removes one part. The old plan is written first, so that the part's directory has a current uninstall script. */
 static lapse_result remove_part(const char *dir, struct plan *plan, const char *part, struct lapse_error *error)
 {
     char host[PLAN_HOST_SIZE];

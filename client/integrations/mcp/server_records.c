@@ -30,7 +30,6 @@ struct record {
     uint64_t cgroup_namespace;
     uint64_t cgroup_id; /* the inode of `cgroup`, which the kernel does not reuse; 0 if it is unknown */
     char cgroup[CGROUP_PATH_SIZE];
-    /* A record of release 0.5.0 ends here. */
     char machine[POINT_MACHINE_ID_SIZE];
     uint64_t init_lock;
 };
@@ -147,7 +146,7 @@ static const char *verify_record(int directory, int fd)
                 (void)kill(record.supervisors[i], SIGCONT);
         return "the MCP server's supervisor process is still running";
     }
-    if (len == 0 || (len >= (ssize_t)offsetof(struct record, machine) && is_environment_gone(directory, &record)))
+    if (len == 0 || (len == (ssize_t)sizeof record && is_environment_gone(directory, &record)))
         return NULL;
     return "its supervisor process did not confirm the termination. Check that none of the server's processes is left, "
            "then delete the file";

@@ -28,8 +28,7 @@ bool guard_state_registered(struct guard_state *state, uint64_t admitted_revisio
 {
     if (state->admitted_revision == 0)
         state->admitted_revision = admitted_revision;
-    state->is_same_registration = registration_revision != 0 && registration_revision <= state->admitted_revision;
-    return state->is_same_registration || registration_revision == 0;
+    return registration_revision <= state->admitted_revision;
 }
 
 void guard_state_disconnected(struct guard_state *state)
@@ -153,14 +152,9 @@ bool guard_state_progress(struct guard_state *state, uint64_t epoch, uint64_t re
     return true;
 }
 
-/* A node before 0.7.0 registers a forgotten instance again, and shows that only by a resync before the first pong. An
- * instance does not end while its lease is valid, so a valid lease also proves that the registration continues. */
-bool guard_state_resync(struct guard_state *state, int64_t now_us)
+void guard_state_resync(struct guard_state *state)
 {
-    if (state->complete && !state->is_same_registration && now_us >= state->valid_until_us)
-        return false;
     state->resyncing = state->complete;
-    return true;
 }
 
 /* Returns whether the position is at or after the latest position that any instance has received. */

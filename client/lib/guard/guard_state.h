@@ -50,7 +50,6 @@ struct guard_state {
     bool complete;  /* The cache contains a complete snapshot and all later events up to `revision`. */
     bool resyncing; /* The cache is complete, and the snapshot that will replace it is being received. */
     bool fenced;
-    bool is_same_registration;   /* The node of the current stream has shown that the first registration continues. */
     uint64_t admitted_revision;  /* The revision at which this instance was first admitted; 0 before that. */
     uint64_t epoch, revision;    /* The position of the cache, at which a new stream resumes. */
     uint64_t received, enforced; /* The revisions that may be acknowledged, on this and later streams. */
@@ -75,8 +74,8 @@ void guard_state_connected(struct guard_state *state);
  * and register as a new instance. */
 enum guard_history guard_state_epoch(struct guard_state *state, uint64_t epoch, bool is_signed);
 /* Checks the revisions with which a node has accepted the registration: that of the admission, and that of the
- * registration's commit, which is 0 from a node before 0.7.0. Returns false if the instance was registered again after
- * its first admission. The caller must then empty the cache, call guard_state_ended, and register as a new instance. */
+ * registration's commit. Returns false if the instance was registered again after its first admission. The caller must
+ * then empty the cache, call guard_state_ended, and register as a new instance. */
 bool guard_state_registered(struct guard_state *state, uint64_t admitted_revision, uint64_t registration_revision);
 /* Records the loss of the stream, and discards the same state as guard_state_connected. It is idempotent. */
 void guard_state_disconnected(struct guard_state *state);
@@ -107,10 +106,8 @@ enum guard_order guard_state_order(const struct guard_state *state, uint64_t del
  * a resync. The caller must then close the stream. */
 bool guard_state_event(struct guard_state *state, uint64_t epoch, uint64_t revision);
 bool guard_state_progress(struct guard_state *state, uint64_t epoch, uint64_t revision);
-/* Starts a resync, during which checks use the old cache. Returns false if the cache may belong to an earlier
- * registration. The caller must then proceed as for guard_state_registered. `now_us` must have been read after the
- * message arrived. */
-bool guard_state_resync(struct guard_state *state, int64_t now_us);
+/* Starts a resync, during which checks use the old cache. */
+void guard_state_resync(struct guard_state *state);
 bool guard_state_snapshot_end(struct guard_state *state, uint64_t epoch, uint64_t revision);
 /* Stores the audit chain's hash (32 bytes) if `epoch` and `revision` are the known position. */
 void guard_state_hash(struct guard_state *state, uint64_t epoch, uint64_t revision, const uint8_t *hash);

@@ -372,9 +372,7 @@ static void apply_result(struct lapse_guard *guard, struct guard_use *use, const
         use->again_us = guard_now_us(guard) + RETRY_US;
         return;
     }
-    /* ALREADY_EXISTS means that an earlier attempt has succeeded as a different command, because one of the two nodes
-     * runs release 0.7.0 and has ignored `long_running`. */
-    if (result->code == LAPSE_OK || (result->code == LAPSE_ALREADY_EXISTS && use->retainer != NULL)) {
+    if (result->code == LAPSE_OK) {
         /* The caller gets one of the uses that were consumed in advance, and the rest remain for later callers. */
         struct guard_entry *entry = guard_cache_get(guard->cache, use->grant);
         if (entry != NULL)

@@ -55,7 +55,7 @@
 extern "C" {
 #endif
 
-/* Returns the version of the library as a static string, for example "0.5.0". */
+/* Returns the version of the library as a static string, for example "1.0.0". */
 const char *lapse_version(void);
 
 /* --- The client --------------------------------------------------------------------------------------------------- */

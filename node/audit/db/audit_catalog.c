@@ -15,8 +15,7 @@ static const char schema[] =
     "CREATE TABLE keys(node_id INTEGER NOT NULL, key BLOB NOT NULL, PRIMARY KEY(node_id, key)) WITHOUT ROWID;"
     "PRAGMA user_version = 3";
 
-/* The additions for audit_summary.c. VERSION does not change, so that 0.6.0 can open the catalog after a rollback. That
- * release resets `has_summary` whenever it changes a segment's row. */
+/* The additions for audit_summary.c. An existing catalog of the same VERSION may lack them. */
 static const char summary_schema[] =
     "ALTER TABLE segments ADD COLUMN has_summary INTEGER NOT NULL DEFAULT 0;"
     "CREATE INDEX segments_without_summary ON segments(first) WHERE NOT has_summary;"
@@ -320,8 +319,7 @@ static lapse_result add_lost(struct audit_catalog *catalog, struct revision_rang
     return sqlite_run_once(&catalog->file, put, error);
 }
 
-/* The first loss creates the table. VERSION does not change, so that 0.6.0, which ignores the table, can open the
- * catalog after a rollback. */
+/* The first loss creates the table. */
 lapse_result audit_catalog_set_lost(struct audit_catalog *catalog, const struct revision_range *ranges, uint32_t n,
                                     struct lapse_error *error)
 {

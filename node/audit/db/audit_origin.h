@@ -1,7 +1,7 @@
 /* DIR/audit/origin is a copy of the catalog's values that cannot be derived from the segments. Without it, a rebuilt
  * catalog could not distinguish records that retention has deleted from records that are missing.
  *
- * The copy can be older than the catalog, because it is written afterwards, and because 0.7.0 ignores it. */
+ * The copy can be older than the catalog, because it is written afterwards. */
 #ifndef LAPSE_NODE_AUDIT_DB_AUDIT_ORIGIN_H
 #define LAPSE_NODE_AUDIT_DB_AUDIT_ORIGIN_H
 

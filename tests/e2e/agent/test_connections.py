@@ -452,8 +452,7 @@ action = read
         for name, interfere in (
             ("a restored backup", restore_backup),
             ("other ports", lambda: run_other_agent(f"ports = {self.nginx_port}, ", "ports = ")),
-            # Release 0.6.0 ignores the proof, and replaces an empty ID with a new one.
-            ("an earlier release", lambda: (state / "connections/location-id").write_text(32 * "a" + "\n")),
+            ("a new location ID", lambda: (state / "connections/location-id").write_text(32 * "a" + "\n")),
             ("a check-only agent", lambda: run_other_agent("ports = ", "#ports = ")),
         ):
             with self.subTest(name):

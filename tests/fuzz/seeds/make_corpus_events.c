@@ -10,7 +10,6 @@
 #include "base/limits.h"
 #include "proto/api/json.h"
 #include "proto/command/event_types.h"
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
@@ -540,7 +539,6 @@ static void seed_lifted_lock(struct scenario *scenario)
         apply_step(scenario, (struct command){
                                  .type = COMMAND_DEREGISTER_POINT,
                                  .deregister_point = {.instance = point.instance, .cause = POINT_END_LEASE_EXPIRED}});
-    apply_step(scenario, fixture_raise_level(level_newest()));
     put_lock(scenario, "lock-point-barrier", LOCK_POINT, "edge-8", 0);
     apply_step(scenario, by_ops(COMMAND_UNLOCK, "subject:user:dev2", "found again"));
 }
@@ -584,9 +582,7 @@ void seed_events(void)
     rule.break_glass = rule.automatic = true;
     rule.review_within_ms = 30000;
     governed_reviewers(&rule, "user:b*");
-    fixture_use_level(LEVEL_FIRST); /* The scenario includes the change to the newest level. */
     struct scenario scenario = {.store = governed_store(&rule, 1), .now_ms = T0};
-    fixture_use_level(level_newest());
     rule.review_within_ms = 20000;
     policies(&scenario, &rule);
     seed_eligibilities(&scenario);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "raft/consensus/members.h"
 #include "raft/replica/entry.h"
@@ -116,6 +117,7 @@ struct command sample_command(enum command_type type)
     case COMMAND_INIT:
         return (struct command){.type = COMMAND_INIT,
                                 .init = {.epoch = 7,
+                                         .feature_level = LEVEL_OLDEST,
                                          .cluster = slice_str(FIXTURE_CLUSTER),
                                          .first_operator = slice_str("user:a"),
                                          .roles = ROLE_ALL}};

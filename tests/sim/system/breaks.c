@@ -1,6 +1,6 @@
 /* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c,
  * history.c, renewals.c, second_streams.c, waiting_points.c and cluster.c. The features low-limits, false-hints,
- * lost-hints, slow-activation, paced-revocations, old-nodes and old-guards are implemented here, too, because they wrap
+ * lost-hints, slow-activation, paced-revocations, lax-nodes and lax-guards are implemented here, too, because they wrap
  * functions. */
 #include "tests/sim/system/breaks.h"
 
@@ -143,10 +143,11 @@ WRAP(bool, lease_leader_allows_batch, (struct lease_leader * leader, int64_t now
     return __real_lease_leader_allows_batch(leader, now_us) || is_broken(BREAK_PACING);
 }
 
-/* Returns whether nodes register a forgotten instance again and send it a snapshot, as in 0.6.0. */
-static bool has_old_nodes(void)
+/* Returns whether nodes register a forgotten instance again and send it a snapshot. The guard's rule must then suffice
+ * (P1). */
+static bool has_lax_nodes(void)
 {
-    return feature_is_enabled(WITH_OLD_NODES) || is_broken(BREAK_SECOND_REGISTRATION);
+    return feature_is_enabled(WITH_LAX_NODES) || is_broken(BREAK_SECOND_REGISTRATION);
 }
 
 WRAP(bool, point_verify_history, (struct point_stream * stream))
@@ -155,7 +156,7 @@ WRAP(bool, point_verify_history, (struct point_stream * stream))
     struct core_registration *instance = &subscription_state(subscription)->registration;
     if (!__real_point_verify_history(stream))
         return false;
-    if (has_old_nodes() && subscription->revision != 0 && !instance->registered && !instance->superseded) {
+    if (has_lax_nodes() && subscription->revision != 0 && !instance->registered && !instance->superseded) {
         subscription->revision = 0;
         subscription->epoch = UINT64_MAX; /* An unknown epoch causes the resync. */
         instance->synchronizing = false;
@@ -368,17 +369,16 @@ WRAP(bool, selection_was_checked, (const struct exposure_selection *selection, s
 
 /* --- Guards ------------------------------------------------------------------------------------------------------- */
 
-/* Returns whether guards do not check that their cache belongs to their registration, as in 0.6.0. */
-static bool has_old_guards(void)
+/* Returns whether guards do not check that their cache belongs to their registration. The node's rule must then suffice
+ * (P1). */
+static bool has_lax_guards(void)
 {
-    return feature_is_enabled(WITH_OLD_GUARDS) || is_broken(BREAK_SECOND_REGISTRATION);
+    return feature_is_enabled(WITH_LAX_GUARDS) || is_broken(BREAK_SECOND_REGISTRATION);
 }
 
 WRAP(bool, guard_state_registered, (struct guard_state * state, uint64_t admitted, uint64_t registered))
 {
-    if (has_old_guards())
-        return __real_guard_state_registered(state, admitted, 1);
-    return __real_guard_state_registered(state, admitted, has_old_nodes() ? 0 : registered);
+    return __real_guard_state_registered(state, admitted, has_lax_guards() ? 1 : registered);
 }
 
 WRAP(bool, guard_cache_put,

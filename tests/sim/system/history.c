@@ -39,10 +39,8 @@ static struct {
         bool is_unverified;   /* Cluster time is unverified after this event. */
     } events[REVISIONS_MAX];
     uint64_t epoch, revision;
-    int64_t raised_us; /* When `has_newest_level` was set. */
     bool has_newest_level;
     int64_t time_ms, elected_us;
-    int64_t ahead_ms; /* The amount by which cluster time was ahead of the wall clock at the latest event. */
     struct random_id expired_leases[1024];
     uint32_t n_expired_leases;
     bool is_frozen;
@@ -64,9 +62,9 @@ uint64_t history_epoch(void)
     return history.epoch;
 }
 
-int64_t history_level_raised_us(void)
+bool history_has_newest_level(void)
 {
-    return history.has_newest_level ? history.raised_us : FOREVER;
+    return history.has_newest_level;
 }
 
 int64_t history_time_ms(void)
@@ -200,7 +198,6 @@ static void record_event(const struct store_event *event, int64_t now_ms)
                                                               .bulk_revocations = bulk_revocations,
                                                               .is_unverified = is_unverified};
     history.time_ms = max_i64(history.time_ms, event->time_ms);
-    history.ahead_ms = max_i64(0, history.events[event->revision].applied_ms - clock_wall_ms());
     if (event->grant != NULL && availability_owns_subject(event->grant->subject))
         return;
     if (event->grant != NULL && event->type != STORE_EVENT_BARRIER_COMPLETED) {
@@ -234,22 +231,11 @@ WRAP(void, core_audit_event, (struct core * core, const struct store_event *even
         return;
     history.epoch = store_epoch(replica_store(core->replica));
     if (event->revision > history.revision) {
-        if (!history.has_newest_level)
-            history.raised_us = sim_now_us();
         history.has_newest_level = store_level(replica_store(core->replica)) == level_newest();
         record_event(event, core_time_ms(core));
     } else if (!chain_head_equal(event->head, &history.events[event->revision].head)) {
         oracle_report(ONE_HISTORY, "revision %" PRIu64 " differs from another node's", event->revision);
     }
-}
-
-/* Returns the longest part of an outage that a cold start may not count, because cluster time was ahead of the wall
- * clocks. This is a known defect below feature level 3 (docs/guarantees.md). */
-static int64_t estimate_uncounted_outage_us(void)
-{
-    const bool is_possible = feature_is_enabled(WITH_AGEING) && feature_is_enabled(WITH_NODE_POWER_LOSS) &&
-                             feature_is_enabled(WITH_LEVEL_CHANGES) && !history.has_newest_level;
-    return is_possible ? history.ahead_ms * MILLISECOND : 0;
 }
 
 /* Extends the oracle's deadlines if a majority has restarted since it last had a leader. A new leader may then continue
@@ -266,7 +252,7 @@ static void allow_for_saved_clocks(void)
     }
     if (restarted < cluster.quorum)
         return;
-    const int64_t late_us = sim_now_us() * (fastest_ppm - slowest_ppm) / 1000000 + estimate_uncounted_outage_us();
+    const int64_t late_us = sim_now_us() * (fastest_ppm - slowest_ppm) / 1000000;
     for (uint32_t i = 0; i < world.n_grants; i++)
         world.grants[i]->deadline_us += late_us;
 }

@@ -8,8 +8,8 @@
 /* Returns the highest revision that any node has applied. */
 uint64_t history_revision(void);
 uint64_t history_epoch(void);
-/* Returns when the cluster reached the newest feature level, or FOREVER if it has not. */
-int64_t history_level_raised_us(void);
+/* Returns whether the cluster has reached the newest feature level. */
+bool history_has_newest_level(void);
 /* Returns a cluster time that has certainly been reached. */
 int64_t history_time_ms(void);
 /* Returns when the latest leader was elected. */

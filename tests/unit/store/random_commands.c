@@ -673,7 +673,7 @@ static void fill_command(struct random_commands *world, struct command *command)
         break;
     case COMMAND_ADVANCE:
         *command = fixture_advance(1 + random_pick(world, random_chance(world, 50) ? 2 : 40));
-        command->advance.only_urgent = store_level(world->store) >= LEVEL_THIRD && random_chance(world, 20);
+        command->advance.only_urgent = random_chance(world, 20);
         break;
     case COMMAND_SET_LIFECYCLE:
     case COMMAND_CONFIRM_HOLD:

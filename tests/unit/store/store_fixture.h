@@ -13,7 +13,7 @@
 /* Returns a store with these "user:NAME" principals: the requesters req1 and req2, the approvers app1 and app2, the
  * operator ops, and the enforcer ep. The store is at the newest feature level. */
 struct store *fixture_store(const struct store_options *options);
-/* Sets the feature level of the stores that the current test creates from now on, to test older rules or an upgrade. */
+/* Sets the feature level of the stores that the current test creates from now on, to test an upgrade. */
 void fixture_use_level(uint32_t level);
 /* Returns SET_FEATURE_LEVEL by user:ops. */
 struct command fixture_raise_level(uint32_t level);

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "store/limits.h"
 #include "store/state/limits.h"
 
@@ -242,8 +241,8 @@ static enum lapse_code apply_advance(struct model *model, const struct command *
         command->advance.max_timers < LIMIT_ADVANCE_BATCH ? command->advance.max_timers : LIMIT_ADVANCE_BATCH;
     for (uint32_t done = 0; done < limit; done++) {
         int64_t due_ms;
-        /* From feature level 3, scheduled grants start before the other timers fire. */
-        struct model_grant *grant = first_due(model, model->level >= LEVEL_THIRD, &due_ms);
+        /* Scheduled grants start before the other timers fire. */
+        struct model_grant *grant = first_due(model, true, &due_ms);
         if (due_ms > model->now_ms)
             grant = first_due(model, false, &due_ms);
         if (grant == NULL || due_ms > model->now_ms)
@@ -787,7 +786,6 @@ static enum lapse_code apply_init(struct model *model, const struct command *com
         return LAPSE_FAILED_PRECONDITION;
     text_of(command->init.first_operator, member);
     bind_roles(model, member, command->init.roles | ROLE_OPERATOR);
-    model->level = command->init.feature_level;
     model->initialised = true;
     return LAPSE_OK;
 }

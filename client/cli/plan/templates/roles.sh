@@ -78,7 +78,7 @@ last_role_change() {
 }
 
 # assign_first_role PART: an older copy of the plan lacks has-role, so the audit log decides whether the part is new.
-# The removal of an earlier part with the same name does not count. In plans of 0.6.0, has-no-role has no revision.
+# The removal of an earlier part with the same name does not count. has-no-role is empty if its revision was unreadable.
 assign_first_role() {
   local revision retired=0
   revision=$(last_role_change "$(member_of "$1")") ||

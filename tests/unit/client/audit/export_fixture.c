@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
+#include "proto/command/levels.h"
 #include "tests/unit/unit.h"
 
 static void on_event(void *arg, const struct store_event *event)
@@ -37,7 +38,10 @@ static void set_roles(struct export_fixture *fixture, const char *member, uint32
 void export_fixture_init(struct export_fixture *fixture)
 {
     struct command init = {.type = COMMAND_INIT,
-                           .init = {.cluster = slice_str("test"), .epoch = 7, .first_operator = slice_str("user:ops")}};
+                           .init = {.cluster = slice_str("test"),
+                                    .epoch = 7,
+                                    .feature_level = LEVEL_OLDEST,
+                                    .first_operator = slice_str("user:ops")}};
     memset(fixture, 0, sizeof *fixture);
     fixture->store = store_new(NULL);
     fixture->now_ms = T0;

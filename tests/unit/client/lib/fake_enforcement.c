@@ -239,7 +239,6 @@ static void send_registered(struct fake_edge *edge, struct grpc_call *call, uint
     wire_put_uint(&writer, 3, lease_ms);
     wire_put_bytes(&writer, 7, slice_of(edge->epoch_start, edge->epoch_start_len));
     wire_put_bytes(&writer, 8, slice_of(edge->recovery_key, sizeof edge->recovery_key));
-    wire_put_uint(&writer, 9, edge->level);
     wire_end(&writer, mark);
     send_buf(call, &bytes);
 }

@@ -117,7 +117,6 @@ struct fake_edge {
     uint32_t standby_window_ms;   /* Sent in each pong: if it is not 0, points keep a standby connection. */
     uint64_t pong_mark;           /* Revision that the next pong reports as the stream's position. */
     uint32_t lease_ms;            /* Lease granted at registration; 0 grants the requested lease. */
-    uint32_t level;               /* The feature level that is sent at registration. */
     bool offers_second_stream;    /* Sent in each pong. */
     /* fake_edge_progress, _event, _raw and _end send on the second stream instead of the first streams. */
     bool uses_second_stream;

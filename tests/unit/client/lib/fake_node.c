@@ -104,10 +104,6 @@ static bool apply_fault(struct grpc_call *call)
     case FAKE_UNAVAILABLE:
         grpc_call_finish(call, LAPSE_UNAVAILABLE, "no leader");
         return true;
-    case FAKE_JUST_ELECTED:
-        grpc_call_finish(call, LAPSE_FAILED_PRECONDITION,
-                         "this node is not the leader, or was elected just now; send the request to the leader");
-        return true;
     case FAKE_REFUSES:
         grpc_call_finish(call, LAPSE_PERMISSION_DENIED, "you lack the role operator");
         return true;

@@ -16,7 +16,6 @@
 
 enum fake_mode {
     FAKE_SERVES,
-    FAKE_JUST_ELECTED,        /* Every call fails like a membership change at a new leader of 0.7.0. */
     FAKE_UNAVAILABLE,         /* Every call fails with "no leader". */
     FAKE_FULL,                /* Reports that it is serving, but sends GOAWAY. */
     FAKE_REFUSES,             /* Every call fails with PERMISSION_DENIED. */

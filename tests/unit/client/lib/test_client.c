@@ -495,7 +495,7 @@ Test(client, calls_survive_the_successive_failure_of_each_node)
     fake_cluster_free(cluster);
 }
 
-Test(client, the_outcome_of_an_error_comes_from_its_detail_and_otherwise_from_its_message)
+Test(client, the_outcome_of_an_error_comes_only_from_its_detail)
 {
     const char *const type = "lapse.v1.OutcomeDetail";
     /* Field 15 is unknown. */
@@ -511,13 +511,9 @@ Test(client, the_outcome_of_an_error_comes_from_its_detail_and_otherwise_from_it
         {{LAPSE_DEADLINE_EXCEEDED, "a", &pending}, LAPSE_OUTCOME_PENDING, 0},
         {{LAPSE_DEADLINE_EXCEEDED, "ab", &pending}, LAPSE_OUTCOME_PENDING, 0},
         {{LAPSE_DEADLINE_EXCEEDED, "abc", &pending}, LAPSE_OUTCOME_PENDING, 0},
-        {{LAPSE_DEADLINE_EXCEEDED, "PENDING: revoked at revision 7; not confirmed by edge-1"},
-         LAPSE_OUTCOME_PENDING,
-         7},
-        {{LAPSE_ABORTED, "FAILED: a: see `lapse barrier 1`. Denied: see `lapse barrier 7`"}, LAPSE_OUTCOME_FAILED, 7},
-        {{LAPSE_ABORTED, "NOT ENDED: a: see `lapse barrier 7`", &malformed}, LAPSE_OUTCOME_NOT_ENDED, 7},
+        {{LAPSE_ABORTED, "FAILED: a: see `lapse barrier 7`"}, -1, 0},
+        {{LAPSE_ABORTED, "NOT ENDED: a: see `lapse barrier 7`", &malformed}, -1, 0},
         {{LAPSE_ABORTED, "the version has changed", &other}, -1, 0},
-        {{LAPSE_INVALID_ARGUMENT, "FAILED: a"}, -1, 0},
     };
     struct fake_cluster *cluster = fake_cluster_new();
     struct fake_node *node = fake_node_start(cluster, 0);
@@ -566,8 +562,6 @@ Test(client, a_membership_change_is_retried_until_its_deadline)
     fake_node_set_mode(node, FAKE_HANGS_UP);
     expect_eq(lapse_transfer_leadership(client, NULL, 500, &transfer, &error).code, LAPSE_DEADLINE_EXCEEDED);
     expect_gt(cluster->attempts, 2);
-    fake_node_set_mode(node, FAKE_JUST_ELECTED);
-    expect_eq(lapse_transfer_leadership(client, NULL, 1500, &transfer, &error).code, LAPSE_DEADLINE_EXCEEDED);
     lapse_client_free(client);
     fake_cluster_free(cluster);
 }

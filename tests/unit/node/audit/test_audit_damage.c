@@ -427,7 +427,7 @@ Test(audit_damage, G9_a_damaged_catalog_neither_discards_segments_nor_changes_th
         "sqlite3 catalog.db 'UPDATE about SET before = randomblob(32)'",
         "sqlite3 catalog.db 'UPDATE about SET segment_records = 8'",
         "sqlite3 catalog.db 'UPDATE segments SET is_closed = 1'",
-        "cp ../../3/audit/origin .", /* 0.7.0 does not update this file. */
+        "cp ../../3/audit/origin .", /* A crash can leave this file outdated. */
         "cp ../../3/audit/catalog.db .",
     };
     struct audit_world *world = create_verified_world();

@@ -465,7 +465,7 @@ Test(audit_query, segments_without_a_summary_are_searched_and_get_one_later)
 {
     struct audit_world *world = world_with_long_log();
     struct audit_node *node = &world->nodes[0];
-    /* 0.6.0 replaces a segment's row like this. The running node does not notice the change. */
+    /* A catalog can have a segment without a summary. The running node does not notice the change. */
     audit_execute(node, AUDIT_CATALOG,
                   "INSERT OR REPLACE INTO segments(first, is_closed, is_verified, hash)"
                   " SELECT first, is_closed, is_verified, hash FROM segments WHERE first IN (1, 201, 301);"

@@ -146,7 +146,7 @@ Test(diagnosis, a_view_is_partial_unless_the_leader_has_also_lost_the_unreachabl
     struct diagnosis diagnosis = create_healthy(3);
     diagnosis.members[1].is_connected = false;
     diagnosis_evaluate(&diagnosis);
-    expect(diagnosis_is_partial(&diagnosis)); /* A leader of 0.7.0 does not report its links. */
+    expect(diagnosis_is_partial(&diagnosis)); /* The leader has not reported its links. */
     diagnosis.members[0].health.reached_members = 1 << 0 | 1 << 2;
     expect(!diagnosis_is_partial(&diagnosis));
     diagnosis.members[0].health.reached_members |= 1 << 1;

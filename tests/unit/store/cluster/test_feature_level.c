@@ -34,12 +34,12 @@ static bool is_fenced(const struct store *store, uint64_t instance)
 
 Test(feature_level, a_level_is_raised_once_and_stays)
 {
-    fixture_use_level(LEVEL_FIRST);
+    fixture_use_level(THIS_LEVEL);
     struct store *store = fixture_store(NULL);
     struct command by_another = raise_to(NEXT_LEVEL, "");
     struct points_log log;
     by_another.principal = slice_str("user:app1");
-    expect_eq(store_level(store), LEVEL_FIRST);
+    expect_eq(store_level(store), THIS_LEVEL);
     expect_eq(fixture_apply(store, by_another, T0).error.code, LAPSE_PERMISSION_DENIED);
     expect_eq(fixture_apply(store, raise_to(NEXT_LEVEL + 1, ""), T0).error.code, LAPSE_OUT_OF_RANGE);
     points_apply_logged(store, raise_to(NEXT_LEVEL, ""), T0, &log);
@@ -52,11 +52,11 @@ Test(feature_level, a_level_is_raised_once_and_stays)
 
 Test(feature_level, outdated_points_must_be_upgraded_or_excluded_by_name)
 {
-    fixture_use_level(LEVEL_FIRST);
+    fixture_use_level(THIS_LEVEL);
     struct store *store = fixture_store(NULL);
     fixture_must(store, register_at("new", 1, NEXT_LEVEL), T0);
-    fixture_must(store, register_at("old", 2, 0), T0);
-    fixture_must(store, register_at("forgotten", 3, LEVEL_FIRST), T0);
+    fixture_must(store, register_at("old", 2, THIS_LEVEL), T0);
+    fixture_must(store, register_at("forgotten", 3, THIS_LEVEL), T0);
     struct store_outcome refused = fixture_apply(store, raise_to(NEXT_LEVEL, "forgotten"), T0);
     expect_eq(refused.error.code, LAPSE_FAILED_PRECONDITION);
     expect(strstr(refused.error.message, "old") != NULL && strstr(refused.error.message, "forgotten") == NULL);
@@ -65,7 +65,7 @@ Test(feature_level, outdated_points_must_be_upgraded_or_excluded_by_name)
     fixture_must(store, raise_to(NEXT_LEVEL, "forgotten new"), T0);
     expect(is_fenced(store, 3));
     expect(!is_fenced(store, 1) && !is_fenced(store, 4));
-    expect_eq(fixture_apply(store, register_at("forgotten", 5, LEVEL_FIRST), T0).error.code, LAPSE_PERMISSION_DENIED);
+    expect_eq(fixture_apply(store, register_at("forgotten", 5, THIS_LEVEL), T0).error.code, LAPSE_PERMISSION_DENIED);
     fixture_must(store, register_at("forgotten", 6, NEXT_LEVEL), T0);
     points_finish(store);
 }
@@ -76,7 +76,7 @@ static uint32_t level_of(const struct command *command)
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
     expect(lapse_is_ok(command_encode(command, &bytes)));
     uint32_t level = level_of_command(buf_slice(&bytes));
-    expect_eq(level_admits(LEVEL_FIRST, buf_slice(&bytes), NULL).code == LAPSE_OK, level == LEVEL_FIRST);
+    expect_eq(level_admits(THIS_LEVEL, buf_slice(&bytes), NULL).code == LAPSE_OK, level == LEVEL_FIRST);
     expect(lapse_is_ok(level_admits(NEXT_LEVEL, buf_slice(&bytes), NULL)));
     buf_free(&bytes);
     return level;
@@ -109,7 +109,7 @@ Test(feature_level, a_command_needs_the_level_of_its_type_and_of_its_fields)
     expect_eq(level_of_field(&layout_policy, NEXT_NUMBER), LEVEL_FIRST);
     const struct slice note = slice_of("\xC2\x07\x00", 3); /* The empty field NEXT_NUMBER. */
     expect_eq(level_of_command(note), NEXT_LEVEL);
-    expect_eq(level_admits(LEVEL_FIRST, note, NULL).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(level_admits(THIS_LEVEL, note, NULL).code, LAPSE_FAILED_PRECONDITION);
     expect_eq(level_admits(NEXT_LEVEL, note, NULL).code, LAPSE_OK);
     expect_eq(level_with_field(DISK_COMMAND_DOMAINS_REVISION, 1), LEVEL_FIRST);
     expect_eq(level_with_field(NEXT_NUMBER, 1), NEXT_LEVEL);
@@ -119,7 +119,7 @@ Test(feature_level, a_command_needs_the_level_of_its_type_and_of_its_fields)
 /* A node receives a snapshot with a higher level than it supports. */
 Test(feature_level, a_snapshot_of_an_unknown_level_is_newer_and_not_damaged)
 {
-    fixture_use_level(LEVEL_FIRST);
+    fixture_use_level(THIS_LEVEL);
     struct lapse_error error;
     struct store *store = fixture_store(NULL);
     level_set((struct store *)store, NEXT_LEVEL + 1);
@@ -128,6 +128,27 @@ Test(feature_level, a_snapshot_of_an_unknown_level_is_newer_and_not_damaged)
     expect_eq(error.code, LAPSE_FAILED_PRECONDITION);
     expect(strstr(error.message, "upgrade this node first") != NULL, "%s", error.message);
     buf_free(&bytes);
+    store_free(store);
+}
+
+Test(feature_level, a_store_is_neither_restored_nor_initialized_below_the_oldest_level)
+{
+    const struct command init = {.type = COMMAND_INIT,
+                                 .init = {.epoch = 1,
+                                          .cluster = slice_str("old"),
+                                          .first_operator = slice_str("user:ops"),
+                                          .feature_level = LEVEL_OLDEST - 1}};
+    struct lapse_error error;
+    struct store *store = fixture_store(NULL);
+    level_set(store, LEVEL_OLDEST - 1);
+    struct buf bytes = fixture_snapshot(store, 1u << 20);
+    expect_null(fixture_restore(buf_slice(&bytes), 4096, NULL, &error));
+    expect_eq(error.code, LAPSE_FAILED_PRECONDITION);
+    expect(strstr(error.message, "run `lapse cluster upgrade`") != NULL, "%s", error.message);
+    buf_free(&bytes);
+    store_free(store);
+    store = store_new(NULL);
+    expect_eq(fixture_apply(store, init, T0).error.code, LAPSE_OUT_OF_RANGE);
     store_free(store);
 }
 

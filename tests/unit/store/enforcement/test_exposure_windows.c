@@ -1,11 +1,10 @@
-/* Exposures that describe their grants by a window instead of a list, at feature level 2 (E3 in
- * docs/design/exposures.md). */
+/* Exposures that describe their grants by a window instead of a list (E3 in docs/design/exposures.md). */
 #include <stdio.h>
 
-#include "proto/command/levels.h"
 #include "proto/command/receipts.h"
 #include "proto/grant/lock.h"
 #include "proto/model.h"
+#include "store/changes/objects.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
 #include "tests/unit/store/tasks_fixture.h"
@@ -38,9 +37,8 @@ static void outlast_retention(struct store *store, int64_t duration_ms)
 }
 
 /* A grant on mcp/work starts a task, and a grant on db/manual needs an approver. All others are automatic. */
-static struct store *new_store_at(uint32_t level)
+static struct store *new_store(void)
 {
-    fixture_use_level(level);
     struct store *store = store_with_issuer();
     struct slice all = S("*"), resources[] = {S("mcp/work"), S("db/manual"), all};
     struct policy_rule rules[] = {
@@ -55,11 +53,6 @@ static struct store *new_store_at(uint32_t level)
     must_apply(store, give_roles("spiffe://a/*", ROLE_REQUESTER));
     must_apply(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules)}));
     return store;
-}
-
-static struct store *new_store(void)
-{
-    return new_store_at(level_newest());
 }
 
 static void add_point(struct store *store, uint64_t instance, const char *scope, enum termination_mode ends)
@@ -375,21 +368,6 @@ Test(store_exposure_windows, E6_repeated_lease_expiries_lose_no_grant_of_a_trunc
     }
 }
 
-Test(store_exposure_windows, E6_a_truncated_exposure_inherits_nothing_at_feature_level_1)
-{
-    struct store *store = new_store_at(LEVEL_FIRST);
-    add_instance(store, 1);
-    activate(store, 1, AGENT, "db/orders", DAY_MS);
-    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
-    advance_by(store, MINUTE_MS);
-    add_instance(store, 2);
-    report_truncated(store, 2, 2, 0);
-    const struct listing listing = list_for(store, AGENT);
-    expect(listing.n == 1 && listing.last.kind == EXPOSURE_TRUNCATED);
-    expect_eq(listing.last.since_ms, store_time_ms(store), "release 0.5.0 stores this time");
-    points_finish(store);
-}
-
 /* --- A large scope ------------------------------------------------------------------------------------------------ */
 
 Test(store_exposure_windows, E3_a_lost_fleet_affects_only_the_users_of_100000_grants_also_after_their_removal)
@@ -542,20 +520,40 @@ Test(store_exposure_windows, E7_a_grant_matches_the_window_of_its_removed_extens
     points_finish(store);
 }
 
-/* The summary has the same hash for the resources within db/17 and for the subtree db/27. */
-Test(store_exposure_windows, E3_the_summary_separates_similar_resources_from_level_4_and_keeps_its_older_entries)
+/* Gives the summary's entries the fingerprints that rules below feature level 4 have written. Those contain two more
+ * bits of the hash, which are unknown here, so each entry is replaced by the four candidates. */
+static void convert_to_old_fingerprints(struct store *store)
 {
-    for (uint32_t level = LEVEL_THIRD; level <= LEVEL_FOURTH; level++) {
-        struct store *store = new_store_at(level);
+    const struct object *object;
+    for (uint32_t i = 0; (object = store_object_at(store, OBJECT_EXPOSURE_SUMMARY, i)) != NULL; i++) {
+        struct u48 entries[LIMIT_SUMMARY_BUCKET_ENTRIES][4]; /* An entry begins with its fingerprint. */
+        char name[LIMIT_OBJECT_NAME];
+        const size_t n = 4 * object->value.len / sizeof entries[0];
+        CHECK(n <= ARRAY_LEN(entries));
+        for (size_t j = 0; j < n; j++) {
+            memcpy(entries[j], object->value.data + j / 4 * sizeof entries[0], sizeof entries[0]);
+            entries[j][0] = u48_of(u48_get(entries[j][0]) >> 3 << 3 | j % 4 << 1 | 1);
+        }
+        memcpy(name, object->name.data, object->name.len);
+        objects_write(store, &(struct object){OBJECT_EXPOSURE_SUMMARY, slice_of(name, object->name.len),
+                                              slice_of(entries, n * sizeof entries[0]), object->due_ms});
+    }
+}
+
+/* The summary has the same hash for the resources within db/17 and for the subtree db/27. */
+Test(store_exposure_windows, E3_the_summary_separates_similar_resources_and_reads_its_older_entries)
+{
+    for (int is_old = 0; is_old < 2; is_old++) {
+        struct store *store = new_store();
         add_point(store, 1, "db/*", TERMINATION_WHILE_RUNNING);
         add_fillers(store, "db/shop", DAY_MS);
         activate(store, 1, AGENT, "db/17/x", MINUTE_MS);
         must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
         outlast_retention(store, MINUTE_MS);
         expect_eq(fixture_state(store, 1), 0);
-        expect_eq(is_enforced(store, lock_command(LOCK_RESOURCE, "db/27/x")), level == LEVEL_FOURTH);
-        if (level < LEVEL_FOURTH)
-            must_apply(store, fixture_raise_level(LEVEL_FOURTH));
+        expect(is_enforced(store, lock_command(LOCK_RESOURCE, "db/27/x")));
+        if (is_old)
+            convert_to_old_fingerprints(store);
         expect_not(is_enforced(store, lock_command(LOCK_RESOURCE, "db/17/x")));
         expect_not(is_enforced(store, offboard_command(AGENT)));
         points_finish(store);

@@ -5,7 +5,6 @@
 
 #include "base/check.h"
 #include "proto/command/command_internal.h"
-#include "proto/command/levels.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
 #include "store/limits.h"
@@ -175,19 +174,6 @@ Test(store_points, G5_a_synchronizing_instance_that_leaves_sessions_open_has_an_
     fixture_must(store, points_end(1, POINT_END_LEFT_OPEN), T0);
     expect_eq(points_barrier(store, points_revoke(store, 1)).outcome, OUTCOME_NOT_ENDED);
     points_finish(store);
-}
-
-Test(store_points, synchronization_requires_the_second_feature_level)
-{
-    const struct command commands[] = {fixture_register("edge-1", 1, SCOPE), register_synchronizing(1),
-                                       fixture_activate_point(1)};
-    for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
-        struct buf bytes;
-        buf_init(&bytes, LIMIT_COMMAND_BYTES);
-        expect(lapse_is_ok(command_encode(&commands[i], &bytes)));
-        expect_eq(level_of_command(buf_slice(&bytes)), i == 0 ? LEVEL_FIRST : LEVEL_SECOND);
-        buf_free(&bytes);
-    }
 }
 
 static const char *const listed_resources[] = {"*",      "db",       "db/*", "db/%21", "db/a",  "db/a-b", "db/a/*",
@@ -365,25 +351,20 @@ Test(store_points, a_scoped_enforcer_uses_only_grants_that_it_guards)
 
 Test(store_points, G9_a_session_is_recorded_after_the_store_has_removed_its_grant)
 {
-    for (uint32_t level = LEVEL_SECOND; level <= level_newest(); level++) {
-        fixture_use_level(level);
-        struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
-        struct command point = fixture_register("edge-1", 1, SCOPE);
-        struct command start = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1);
-        points_activate(store, 1);
-        (void)points_revoke(store, 1);
-        fixture_must(store, fixture_advance(100), T0 + 2000);
-        expect_eq(fixture_state(store, 1), 0);
-        fixture_must(store, point, T0 + 2000);
-        const uint32_t n_events = level >= LEVEL_THIRD;
-        expect_eq(fixture_apply(store, start, T0 + 2000).n_events, n_events);
-        expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_END, 6, 1, 1), T0 + 2000).n_events,
-                  n_events);
-        start.report_session_start.session = fixture_random_id(7);
-        start.report_session_start.grant = grant_id_make(T0 + 2000, (const uint8_t[10]){1});
-        expect_eq(fixture_apply(store, start, T0 + 2000).n_events, n_events, "the time in a grant's ID may be ahead");
-        points_finish(store);
-    }
+    struct store *store = fixture_store(&(struct store_options){.ended_retention_ms = 1000});
+    struct command point = fixture_register("edge-1", 1, SCOPE);
+    struct command start = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1);
+    points_activate(store, 1);
+    (void)points_revoke(store, 1);
+    fixture_must(store, fixture_advance(100), T0 + 2000);
+    expect_eq(fixture_state(store, 1), 0);
+    fixture_must(store, point, T0 + 2000);
+    expect_eq(fixture_apply(store, start, T0 + 2000).n_events, 1);
+    expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_END, 6, 1, 1), T0 + 2000).n_events, 1);
+    start.report_session_start.session = fixture_random_id(7);
+    start.report_session_start.grant = grant_id_make(T0 + 2000, (const uint8_t[10]){1});
+    expect_eq(fixture_apply(store, start, T0 + 2000).n_events, 1, "the time in a grant's ID may be ahead");
+    points_finish(store);
 }
 
 /* A point that was disconnected reports the end of a session later. */
@@ -528,16 +509,15 @@ Test(store_points, a_moved_session_is_recorded_under_both_grants)
     points_finish(store);
 }
 
-static void check_session_conditions(uint32_t level)
+Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_active)
 {
-    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
     struct command command = points_session(COMMAND_REPORT_SESSION_START, 5, 1, 1);
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_ABORTED, "no such instance");
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     fixture_must(store, fixture_register("edge-2", 2, SCOPE), T0);
-    expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_START, 4, 1, 9), T0).error.code,
-              level < LEVEL_THIRD ? LAPSE_NOT_FOUND : LAPSE_OK, "the grant may have been removed");
+    expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_START, 4, 1, 9), T0).error.code, LAPSE_OK,
+              "the grant may have been removed");
     fixture_must(store, fixture_request(1), T0);
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_FAILED_PRECONDITION, "pending");
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
@@ -557,12 +537,6 @@ static void check_session_conditions(uint32_t level)
     expect_eq(fixture_apply(store, points_session(COMMAND_REPORT_SESSION_END, 5, 2, 0), T0).error.code, LAPSE_NOT_FOUND,
               "only the point that began it ends it");
     points_finish(store);
-}
-
-Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_active)
-{
-    check_session_conditions(LEVEL_FIRST);
-    check_session_conditions(level_newest());
 }
 
 Test(store_points, sessions_are_dropped_with_their_point_without_an_event)

@@ -1,6 +1,5 @@
 /* Tests RECORD_REPORTS, which must have the same effect as its reports have as separate commands. */
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -96,10 +95,6 @@ Test(report_batches, a_batch_contains_only_reports_of_enforcement_points)
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
     expect(lapse_is_ok(command_encode(&batch, &bytes)));
     expect_not(lapse_is_ok(command_decode(buf_slice(&bytes), &decoded)));
-    const struct command valid = fixture_reports(reports, 1);
-    buf_clear(&bytes);
-    expect(lapse_is_ok(command_encode(&valid, &bytes)));
-    expect_eq(level_of_command(buf_slice(&bytes)), LEVEL_THIRD);
     buf_free(&bytes);
     points_finish(store);
 }

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "store/enforcement/limits.h"
 #include "store/limits.h"
 #include "store/lookup/bulk_revocation_match.h"
@@ -391,10 +390,9 @@ static uint64_t count_live(const struct store *store)
     return counts.live;
 }
 
-/* Returns a store at `level` with few enough grants for one batch, whose events exceed LIMIT_BATCH_EVENT_BYTES. */
-static struct store *new_store_with_large_grants(uint32_t level)
+/* Returns a store with few enough grants for one batch, whose events exceed LIMIT_BATCH_EVENT_BYTES. */
+static struct store *new_store_with_large_grants(void)
 {
-    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
     char justification[LIMIT_JUSTIFICATION];
     memset(justification, 'x', sizeof justification);
@@ -407,31 +405,30 @@ static struct store *new_store_with_large_grants(uint32_t level)
     return store;
 }
 
-Test(store_bulk_revocations, G11_from_the_second_level_the_size_of_its_events_limits_a_batch)
+Test(store_bulk_revocations, G11_the_size_of_its_events_limits_a_batch)
 {
     const struct command commands[] = {by_subject("user:dev1"), by_resource("db/*"),
                                        bulk_revocation_of((struct store_filter){.person = slice_str("user:dev1")}),
                                        fixture_advance(1000)};
-    for (uint32_t level = LEVEL_FIRST; level <= level_newest(); level++)
-        for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
-            struct store *store = new_store_with_large_grants(level);
-            struct telling telling = {0};
-            const int64_t time_ms = commands[i].type == COMMAND_ADVANCE ? T0 + 60000 : T0;
-            uint32_t batches = 0;
-            for (; count_live(store) > 0 && batches < 10; batches++, telling.bytes = 0) {
-                (void)apply_and_record(store, batches == 0 ? commands[i] : fixture_advance(1000), time_ms, &telling);
-                expect(level == LEVEL_FIRST || telling.bytes < LIMIT_BATCH_EVENT_BYTES + 4096, "command %zu", i);
-                struct buf snapshot = fixture_snapshot(store, 65536);
-                struct store *restored = fixture_restore(buf_slice(&snapshot), 65536, NULL, NULL);
-                expect(restored != NULL && fixture_same_digest(store, restored));
-                store_free(restored);
-                buf_free(&snapshot);
-            }
-            expect_eq(count_live(store), 0);
-            expect_eq(batches == 1, level == LEVEL_FIRST, "command %zu", i);
-            expect_eq(telling.grants, commands[i].type == COMMAND_ADVANCE ? 0 : LARGE_GRANTS);
-            store_free(store);
+    for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
+        struct store *store = new_store_with_large_grants();
+        struct telling telling = {0};
+        const int64_t time_ms = commands[i].type == COMMAND_ADVANCE ? T0 + 60000 : T0;
+        uint32_t batches = 0;
+        for (; count_live(store) > 0 && batches < 10; batches++, telling.bytes = 0) {
+            (void)apply_and_record(store, batches == 0 ? commands[i] : fixture_advance(1000), time_ms, &telling);
+            expect(telling.bytes < LIMIT_BATCH_EVENT_BYTES + 4096, "command %zu", i);
+            struct buf snapshot = fixture_snapshot(store, 65536);
+            struct store *restored = fixture_restore(buf_slice(&snapshot), 65536, NULL, NULL);
+            expect(restored != NULL && fixture_same_digest(store, restored));
+            store_free(restored);
+            buf_free(&snapshot);
         }
+        expect_eq(count_live(store), 0);
+        expect(batches > 1, "command %zu", i);
+        expect_eq(telling.grants, commands[i].type == COMMAND_ADVANCE ? 0 : LARGE_GRANTS);
+        store_free(store);
+    }
 }
 
 Test(store_bulk_revocations, the_barrier_is_open_from_the_beginning_and_has_its_revision_at_the_end)

@@ -1,5 +1,4 @@
 /* Tests that a scheduled grant starts on time while the store has a backlog of other timers (G11). */
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
@@ -26,9 +25,8 @@ static void schedule_grant(struct store *store, uint64_t number, const char *sub
 }
 
 /* Returns a store in which BACKLOG grants of user:dev1 expire just before a grant of user:dev2 starts. */
-static struct store *new_store_with_backlog(uint32_t level)
+static struct store *new_store_with_backlog(void)
 {
-    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
     for (uint64_t number = 1; number <= BACKLOG; number++)
         approve_request(store, number, fixture_request(number));
@@ -52,7 +50,7 @@ static uint64_t count_active(const struct store *store)
 
 Test(scheduled_grants, G11_an_activation_overtakes_a_mass_expiry_also_after_a_restore)
 {
-    struct store *store = new_store_with_backlog(level_newest());
+    struct store *store = new_store_with_backlog();
     fixture_must(store, fixture_advance(BATCH), START_MS - 1);
     expect_eq(fixture_state(store, SCHEDULED), GRANT_APPROVED, "it never starts early");
     struct buf snapshot = fixture_snapshot(store, 4096);
@@ -67,22 +65,9 @@ Test(scheduled_grants, G11_an_activation_overtakes_a_mass_expiry_also_after_a_re
     store_free(store);
 }
 
-Test(scheduled_grants, G2_timers_fire_in_order_of_time_until_the_third_level)
-{
-    struct store *store = new_store_with_backlog(LEVEL_SECOND);
-    schedule_grant(store, SCHEDULED + 1, "user:dev2", SHIFT_MS); /* At equal times, its higher ID puts it last. */
-    fixture_must(store, fixture_advance(BACKLOG - 1), START_MS);
-    expect_eq(count_active(store), 1);
-    expect_eq(fixture_state(store, BACKLOG), GRANT_ACTIVE);
-    fixture_must(store, fixture_raise_level(LEVEL_THIRD), START_MS);
-    fixture_must(store, fixture_advance(2), START_MS);
-    expect_eq(count_active(store), 3);
-    store_free(store);
-}
-
 Test(scheduled_grants, an_urgent_advance_only_starts_grants_and_lifts_expired_locks)
 {
-    struct store *store = new_store_with_backlog(level_newest());
+    struct store *store = new_store_with_backlog();
     const struct lock lock = {.kind = LOCK_SUBJECT,
                               .target = slice_str("user:dev3"),
                               .reason = slice_str("off duty"),

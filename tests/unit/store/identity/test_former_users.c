@@ -2,7 +2,6 @@
  * docs/design/store.md#tables-whose-entries-do-not-expire. */
 #include <stdio.h>
 
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "store/changes/objects.h"
 #include "store/limits.h"
@@ -75,17 +74,12 @@ static bool is_denied(const struct store *store, const char *name)
 
 /* --- Offboardings ------------------------------------------------------------------------------------------------- */
 
-Test(former_users, offboardings_and_locks_have_separate_limits_from_the_third_level)
+Test(former_users, offboardings_and_locks_have_separate_limits)
 {
-    fixture_use_level(LEVEL_SECOND);
     struct store *store = store_with_issuer();
     char name[32];
     for (uint32_t i = 0; i < LIMIT_LOCKS; i++)
         fixture_must(store, offboard_command(former(i)), T0);
-    expect_refused(store, lock_command("user:dev1"), LAPSE_RESOURCE_EXHAUSTED, "lapse cluster upgrade");
-    expect_refused(store, offboard_command("user:dev1"), LAPSE_RESOURCE_EXHAUSTED, "lapse cluster upgrade");
-
-    fixture_must(store, fixture_raise_level(level_newest()), T0);
     for (uint32_t i = 0; i < LIMIT_LOCKS; i++) {
         (void)snprintf(name, sizeof name, "user:locked%u", i);
         fixture_must(store, lock_command(name), T0);
@@ -183,16 +177,14 @@ Test(former_users, an_account_counts_unless_its_person_is_offboarded_or_disabled
 
 Test(former_users, new_users_can_log_in_after_the_whole_quota_of_accounts_was_offboarded)
 {
-    fixture_use_level(LEVEL_SECOND);
     struct store *store = store_with_issuer();
     for (uint32_t i = 0; i < LIMIT_ACCOUNTS; i++)
         fixture_must(store, add_account("corp", former(i), former(i)), T0);
-    write_offboardings(store, LIMIT_ACCOUNTS);
     expect_refused(store, log_in("user:dev1", 1, NULL), LAPSE_RESOURCE_EXHAUSTED, "accounts for issuer corp");
     expect_refused(store, add_account("corp", "user:dev2", "user:dev2"), LAPSE_RESOURCE_EXHAUSTED, "65536 accounts");
     expect(store_accounts_usage(store).used == LIMIT_ACCOUNTS && store_accounts_usage(store).limit == LIMIT_ACCOUNTS);
 
-    fixture_must(store, fixture_raise_level(level_newest()), T0);
+    write_offboardings(store, LIMIT_ACCOUNTS);
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
     fixture_must(store, add_account("corp", "user:dev2", "user:dev2"), T0);
     store = tasks_restored(store);

@@ -76,27 +76,24 @@ Test(logins, a_logout_locks_its_key_immediately_and_not_the_person)
     points_finish(store);
 }
 
-Test(logins, G11_from_the_fourth_level_a_large_logout_does_not_copy_its_reason_into_every_lock)
+Test(logins, G11_a_large_logout_does_not_copy_its_reason_into_every_lock)
 {
     const uint8_t n_logins = 3 * LIMIT_LOGINS_PER_PERSON;
     const char *build = "spiffe://example.org/ci/build";
-    for (uint32_t level = LEVEL_THIRD; level <= LEVEL_FOURTH; level++) {
-        fixture_use_level(level);
-        struct store *store = store_with_issuer();
-        for (uint8_t i = 1; i <= n_logins; i++)
-            fixture_must(store, log_in(build, i, NULL), T0);
-        struct command command = log_out("user:ops", build);
-        command.log_out.reason = slice_str("the runner was compromised");
-        expect_eq(fixture_must(store, command, T0).n_events, n_logins);
-        uint32_t n_copies = 0;
-        for (uint32_t i = 0; i < n_logins; i++) {
-            struct lock lock = {0};
-            expect(lapse_is_ok(lock_decode(store_object_at(store, OBJECT_LOCK, i)->value, &lock, NULL)));
-            n_copies += slice_equal(lock.reason, command.log_out.reason);
-        }
-        expect_eq(n_copies, level < LEVEL_FOURTH ? n_logins : LIMIT_LOGINS_PER_PERSON);
-        points_finish(store);
+    struct store *store = store_with_issuer();
+    for (uint8_t i = 1; i <= n_logins; i++)
+        fixture_must(store, log_in(build, i, NULL), T0);
+    struct command command = log_out("user:ops", build);
+    command.log_out.reason = slice_str("the runner was compromised");
+    expect_eq(fixture_must(store, command, T0).n_events, n_logins);
+    uint32_t n_copies = 0;
+    for (uint32_t i = 0; i < n_logins; i++) {
+        struct lock lock = {0};
+        expect(lapse_is_ok(lock_decode(store_object_at(store, OBJECT_LOCK, i)->value, &lock, NULL)));
+        n_copies += slice_equal(lock.reason, command.log_out.reason);
     }
+    expect_eq(n_copies, LIMIT_LOGINS_PER_PERSON);
+    points_finish(store);
 }
 
 Test(logins, a_command_by_an_ended_login_is_refused)

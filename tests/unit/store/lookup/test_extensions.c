@@ -1,7 +1,6 @@
 /* Tests extensions: what they inherit, how long they can prolong access, and which grants end together. */
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/grant/terms.h"
 #include "store/limits.h"
 #include "store/points.h"
@@ -335,9 +334,8 @@ Test(store_extensions, G4_a_derived_grant_is_not_in_the_chain_of_its_parent)
 
 /* Returns a store with the chain 1, 2, in which grant 3 derives from grant 1. Grant 4 allows the same access. A bulk
  * revocation has selected grants 1 and 4, and has revoked as many older grants as one command may. */
-static struct store *store_with_selected_first(uint32_t level)
+static struct store *store_with_selected_first(void)
 {
-    fixture_use_level(level);
     struct store *store = fixture_store(NULL);
     struct command requests[] = {fixture_request(1), extension_request(1, 2), fixture_request(3), fixture_request(4)};
     for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE; i++) {
@@ -366,7 +364,7 @@ static struct store *store_with_selected_first(uint32_t level)
 Test(store_extensions, G5_the_end_of_a_chain_does_not_skip_a_grant_that_a_bulk_revocation_has_selected)
 {
     for (int i = 0; i < 2; i++) {
-        struct store *store = store_with_selected_first(level_newest());
+        struct store *store = store_with_selected_first();
         const struct store_outcome outcome =
             fixture_must(store, fixture_about(i == 0 ? COMMAND_REVOKE : COMMAND_COMPLETE, 2, "user:req1"), T0);
         const struct grant first = fixture_get(store, 1), derived = fixture_get(store, 3);
@@ -384,13 +382,6 @@ Test(store_extensions, G5_the_end_of_a_chain_does_not_skip_a_grant_that_a_bulk_r
     }
 }
 
-Test(store_extensions, G2_feature_level_2_leaves_a_selected_grant_to_its_bulk_revocation)
-{
-    struct store *store = store_with_selected_first(LEVEL_SECOND);
-    expect_eq(fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0).n_events, 1);
-    store_free(store);
-}
-
 static bool reject_remaining(void *arg, const struct grant *grant, struct slice to_lock)
 {
     (void)arg, (void)grant, (void)to_lock;
@@ -400,7 +391,7 @@ static bool reject_remaining(void *arg, const struct grant *grant, struct slice 
 
 Test(store_extensions, the_remaining_access_is_incomplete_while_a_selected_grant_has_no_event)
 {
-    struct store *store = store_with_selected_first(level_newest());
+    struct store *store = store_with_selected_first();
     const uint64_t barrier = fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0).revision;
     expect_eq(store_barrier_remaining(store, barrier, T0, reject_remaining, NULL), REMAINING_SELECTED);
     fixture_must(store, fixture_advance(100), T0);

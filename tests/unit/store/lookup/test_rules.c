@@ -2,6 +2,7 @@
  * succeed. */
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "store/lookup/rules.h"
 #include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
@@ -154,9 +155,11 @@ Test(store_rules, a_cluster_begins_with_its_recovery_key)
 {
     static const uint8_t key[32] = {1, 2, 3};
     struct store *store = store_new(NULL), *other = store_new(NULL);
-    struct command init = {
-        .type = COMMAND_INIT,
-        .init = {.epoch = 1, .cluster = slice_str("test-1"), .first_operator = slice_str("user:ops")}};
+    struct command init = {.type = COMMAND_INIT,
+                           .init = {.epoch = 1,
+                                    .feature_level = LEVEL_OLDEST,
+                                    .cluster = slice_str("test-1"),
+                                    .first_operator = slice_str("user:ops")}};
     fixture_must(other, init, T0);
     init.init.recovery_key = slice_of(key, sizeof key);
     fixture_must(store, init, T0);
@@ -175,7 +178,10 @@ Test(store_rules, cluster_commands_reject_a_principal)
     advance.principal = slice_str("user:ops");
     expect_eq(fixture_apply(store, advance, T0).error.code, LAPSE_PERMISSION_DENIED);
     struct command init = {.type = COMMAND_INIT,
-                           .init = {.epoch = 2, .cluster = slice_str("x"), .first_operator = slice_str("user:x")}};
+                           .init = {.epoch = 2,
+                                    .feature_level = LEVEL_OLDEST,
+                                    .cluster = slice_str("x"),
+                                    .first_operator = slice_str("user:x")}};
     expect_eq(fixture_apply(store, init, T0).error.code, LAPSE_FAILED_PRECONDITION);
     store_free(store);
     store = store_new(NULL);

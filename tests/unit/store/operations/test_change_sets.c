@@ -1,4 +1,5 @@
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "tests/unit/store/movers_fixture.h"
 #include "tests/unit/store/admin_roles_fixture.h"
@@ -117,7 +118,8 @@ Test(store_change_sets, a_rejected_item_rolls_back_the_earlier_ones)
 
 Test(store_change_sets, the_expiry_of_the_first_operator_is_set_as_with_a_single_command)
 {
-    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("new")}};
+    struct command init = {.type = COMMAND_INIT,
+                           .init = {.epoch = 1, .feature_level = LEVEL_OLDEST, .cluster = slice_str("new")}};
     struct store *store = store_new(NULL);
     init.init.first_operator = slice_str("user:ops");
     fixture_must(store, init, T0);

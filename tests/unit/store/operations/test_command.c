@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "proto/command/command_internal.h"
+#include "proto/command/levels.h"
 #include "proto/limits.h"
 #include "store/operations/command_validate.h"
 #include "tests/unit/store/store_fixture.h"
@@ -407,11 +408,12 @@ Test(command, every_limit_of_the_other_commands_is_checked)
     expect_eq(WITH(COMMAND_SET_ROLES, command.set_roles.member = slice_str("*")), LAPSE_INVALID_ARGUMENT);
     expect_eq(WITH(COMMAND_SET_ROLES, command.set_roles.member = slice_str("a*b")), LAPSE_INVALID_ARGUMENT);
     expect_eq(WITH(COMMAND_SET_ROLES, command.set_roles.member = slice_str("a**")), LAPSE_INVALID_ARGUMENT);
-    expect_eq(WITH(COMMAND_INIT, command.init.first_operator = slice_str("user:ops"); command.init.epoch = 1),
+    expect_eq(WITH(COMMAND_INIT, command.init.first_operator = slice_str("user:ops"); command.init.epoch = 1;
+                   command.init.feature_level = LEVEL_OLDEST),
               LAPSE_INVALID_ARGUMENT);
-    expect_eq(
-        WITH(COMMAND_INIT, command.init.first_operator = slice_str("user:ops"); command.init.cluster = slice_str("c")),
-        LAPSE_OUT_OF_RANGE);
+    expect_eq(WITH(COMMAND_INIT, command.init.first_operator = slice_str("user:ops");
+                   command.init.cluster = slice_str("c"); command.init.feature_level = LEVEL_OLDEST),
+              LAPSE_OUT_OF_RANGE);
 }
 
 #define CHANGED(made, change)                                                                                          \

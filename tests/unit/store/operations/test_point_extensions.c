@@ -73,9 +73,8 @@ Test(point_extensions, an_extension_stops_at_the_maximum_duration_of_the_automat
     store_free(store);
 }
 
-static void check_task_limits(uint32_t level)
+Test(point_extensions, an_extension_stays_within_the_deadline_and_the_budget_of_its_task)
 {
-    fixture_use_level(level);
     struct store *store = store_with_task((struct task_budget){.time_ms = 90000, .requests = 4});
     fixture_must(store, request_through(GATEWAY, 2, READ), T0);
     expect_eq(task_create_grant(store, extend_through(GATEWAY, 3, 2), T0).deadline_ms,
@@ -83,20 +82,11 @@ static void check_task_limits(uint32_t level)
     expect_no_effect(store, extend_through(GATEWAY, 4, 3), LAPSE_FAILED_PRECONDITION, "the task expires");
     fixture_must(store, request_through(GATEWAY, 5, "mcp/files/any"), T0);
     fixture_must(store, task_request(6, AGENT, NULL, READ), T0);
-    if (level == LEVEL_FIRST) {
-        expect_no_effect(store, extend_through(GATEWAY, 7, 5), LAPSE_RESOURCE_EXHAUSTED, "budget of 4 requests");
-    } else { /* The extensions of a gateway do not count as requests. */
-        fixture_must(store, task_request(7, AGENT, NULL, READ), T0);
-        expect_eq(fixture_apply(store, task_request(8, AGENT, NULL, READ), T0).error.code, LAPSE_RESOURCE_EXHAUSTED);
-        fixture_must(store, extend_through(GATEWAY, 9, 5), T0);
-    }
+    /* The extensions of a gateway do not count as requests. */
+    fixture_must(store, task_request(7, AGENT, NULL, READ), T0);
+    expect_eq(fixture_apply(store, task_request(8, AGENT, NULL, READ), T0).error.code, LAPSE_RESOURCE_EXHAUSTED);
+    fixture_must(store, extend_through(GATEWAY, 9, 5), T0);
     store_free(store);
-}
-
-Test(point_extensions, an_extension_stays_within_the_deadline_and_the_budget_of_its_task)
-{
-    check_task_limits(LEVEL_FIRST);
-    check_task_limits(level_newest());
 }
 
 Test(point_extensions, nothing_is_extended_after_a_revocation_a_lock_or_a_refusal)

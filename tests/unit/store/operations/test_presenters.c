@@ -1,7 +1,8 @@
 /* Tests requests that an enforcement point makes for a subject that it has identified, access previews, and
  * long-running uses. */
 #include "base/check.h"
-#include "proto/command/levels.h"
+#include "store/changes/objects.h"
+#include "store/state/level_raised.h"
 #include "tests/unit/store/admin_roles_fixture.h"
 #include "tests/unit/store/tasks_fixture.h"
 #include "tests/unit/unit.h"
@@ -266,28 +267,28 @@ static struct command revoke_resource(const char *resource)
                             .bulk_revoke = {.filter.resource = S(resource), .reason = S("incident")}};
 }
 
-Test(presenters, a_direct_request_undoes_a_revocation_only_at_feature_level_1)
+Test(presenters, a_direct_request_does_not_undo_a_revocation)
 {
-    for (int is_newest = 0; is_newest < 2; is_newest++) {
-        fixture_use_level(is_newest ? level_newest() : LEVEL_FIRST);
-        struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
-        fixture_must(store, task_request(1, AGENT, NULL, "mcp/db/read"), T0);
-        fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
-        store = tasks_restored(store);
-        expect_eq(is_stopped(store, task_request(2, AGENT, NULL, "mcp/db/read"), T0), is_newest);
-        store_free(store);
-    }
-}
-
-Test(presenters, an_automatic_grant_from_feature_level_1_reverses_no_revocation)
-{
-    fixture_use_level(LEVEL_FIRST);
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
     fixture_must(store, task_request(1, AGENT, NULL, "mcp/db/read"), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
-    expect_not(is_stopped(store, task_request(2, AGENT, NULL, "mcp/db/read"), T0));
-    fixture_must(store, fixture_raise_level(level_newest()), T0);
     store = tasks_restored(store);
+    expect(is_stopped(store, task_request(2, AGENT, NULL, "mcp/db/read"), T0));
+    store_free(store);
+}
+
+/* A snapshot can contain such a grant, which was approved after a revocation without a check. */
+Test(presenters, an_automatic_grant_from_feature_level_1_reverses_no_revocation)
+{
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
+    fixture_must(store, task_request(1, AGENT, NULL, "mcp/db/read"), T0);
+    fixture_must(store, task_request(2, AGENT, NULL, "mcp/db/read"), T0);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    const struct u48 after_revocation = u48_of(store_revision(store) + 1);
+    record_edit(&store->records, slot_find(store, fixture_id(2)))->requested_revision = after_revocation;
+    objects_write(store, &(struct object){.kind = OBJECT_CLUSTER,
+                                          .name = S(CLUSTER_LEVEL_RAISED),
+                                          .value = slice_of(&after_revocation, sizeof after_revocation)});
     /* The search examines live grants only during a bulk revocation. */
     for (uint64_t number = 10; number < 10 + 2 * LIMIT_ADVANCE_BATCH; number++)
         fixture_must(store, task_request(number, HELPER, NULL, "db/a"), T0);
@@ -473,9 +474,8 @@ Test(presenters, a_grant_stays_revocable_while_its_last_use_runs)
 }
 
 /* Returns a store that approves "read" automatically within these limits, and in which "connect" starts a task. */
-static struct store *store_with_limits(struct policy_limits limits, uint32_t budget_requests, bool is_newest)
+static struct store *store_with_limits(struct policy_limits limits, uint32_t budget_requests)
 {
-    fixture_use_level(is_newest ? level_newest() : LEVEL_FIRST);
     struct policy_rule rules[] = {governed_rule("read", "mcp/files/read"), governed_rule("token", "mcp/files/*")};
     rules[0].automatic = rules[1].automatic = true;
     rules[0].limits = limits;
@@ -502,28 +502,25 @@ static bool start_single_use(struct store *store, uint64_t number, int64_t time_
 
 Test(presenters, a_used_up_grant_is_not_concurrent_and_starts_the_cool_down)
 {
-    for (int is_newest = 0; is_newest < 2; is_newest++) {
-        struct store *store = store_with_limits((struct policy_limits){.concurrent = 1}, 0, is_newest);
-        expect(start_single_use(store, 1, T0));
-        expect_eq(start_single_use(store, 2, T0), is_newest);
-        store_free(store);
-        store = store_with_limits((struct policy_limits){.cool_down_ms = 1000}, 0, is_newest);
-        expect(start_single_use(store, 1, T0));
-        struct store *copy = restored_from(store);
-        expect_eq(start_single_use(copy, 2, T0 + 999), !is_newest);
-        store_free(copy);
-        expect_eq(start_single_use(store, 2, T0 + 999), !is_newest);
-        expect(start_single_use(store, 3, T0 + 1000));
-        store_free(store);
-    }
+    struct store *store = store_with_limits((struct policy_limits){.concurrent = 1}, 0);
+    expect(start_single_use(store, 1, T0));
+    expect(start_single_use(store, 2, T0));
+    store_free(store);
+    store = store_with_limits((struct policy_limits){.cool_down_ms = 1000}, 0);
+    expect(start_single_use(store, 1, T0));
+    struct store *copy = restored_from(store);
+    expect_not(start_single_use(copy, 2, T0 + 999));
+    store_free(copy);
+    expect_not(start_single_use(store, 2, T0 + 999));
+    expect(start_single_use(store, 3, T0 + 1000));
+    store_free(store);
 }
 
 Test(presenters, the_extensions_of_a_gateway_do_not_count_as_requests)
 {
-    for (int variant = 0; variant < 4; variant++) {
-        const bool is_newest = variant % 2, has_budget = variant / 2;
+    for (int has_budget = 0; has_budget < 2; has_budget++) {
         const struct policy_limits rate = {.requests = has_budget ? 100 : 3, .window_ms = HOUR_MS};
-        struct store *store = store_with_limits(rate, has_budget ? 2 : 0, is_newest);
+        struct store *store = store_with_limits(rate, has_budget ? 2 : 0);
         const struct command extension = {.type = COMMAND_REQUEST,
                                           .principal = S(GATEWAY),
                                           .request = {.grant = fixture_id(3),
@@ -535,8 +532,7 @@ Test(presenters, the_extensions_of_a_gateway_do_not_count_as_requests)
         give_token(store, 1, AGENT, AGENT);
         fixture_must(store, request_through(GATEWAY, 2, AGENT, "mcp/files/read"), T0);
         fixture_must(store, extension, T0);
-        expect_eq(fixture_apply(store, task_request(4, AGENT, NULL, "mcp/files/read"), T0).error.code == LAPSE_OK,
-                  is_newest);
+        fixture_must(store, task_request(4, AGENT, NULL, "mcp/files/read"), T0);
         expect(fixture_apply(store, task_request(5, AGENT, NULL, "mcp/files/read"), T0).error.code != LAPSE_OK);
         store_free(store);
     }

@@ -77,7 +77,8 @@ Test(role_expiries, bindings_from_before_the_upgrade_get_a_year_and_the_upgrader
 
 Test(role_expiries, the_expiry_of_the_first_operator_is_set_when_cluster_time_is_verified)
 {
-    struct command init = {.type = COMMAND_INIT, .init = {.epoch = 1, .cluster = slice_str("new")}};
+    struct command init = {.type = COMMAND_INIT,
+                           .init = {.epoch = 1, .feature_level = LEVEL_OLDEST, .cluster = slice_str("new")}};
     init.init.first_operator = slice_str("user:ops");
     store_free(store);
     store = store_new(NULL);
@@ -191,17 +192,6 @@ Test(role_expiries, an_expired_binding_is_reported_until_an_operator_decides)
     expect_eq(fixture_apply(store, give_roles("user:aud", 0), later_ms).error.code, LAPSE_NOT_FOUND);
 }
 
-Test(role_expiries, G2_an_expiry_leaves_no_record_before_the_third_feature_level)
-{
-    teardown();
-    fixture_use_level(LEVEL_SECOND);
-    setup();
-    must_apply(give_roles_until("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
-    catch_up_to(store, T0 + 40 * DAY_MS);
-    expect(store_level(store) < LEVEL_THIRD);
-    expect_null(store_object_at(store, OBJECT_EXPIRED_ROLE, 0));
-}
-
 Test(role_expiries, in_a_campaign_bindings_expire_unless_another_user_certifies_them)
 {
     struct campaign campaign;
@@ -286,9 +276,11 @@ Test(role_expiries, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
 {
     store_free(store);
     store = store_new(NULL);
-    must_apply(
-        (struct command){.type = COMMAND_INIT,
-                         .init = {.epoch = 1, .cluster = slice_str("new"), .first_operator = slice_str("user:op*")}});
+    must_apply((struct command){.type = COMMAND_INIT,
+                                .init = {.epoch = 1,
+                                         .feature_level = LEVEL_OLDEST,
+                                         .cluster = slice_str("new"),
+                                         .first_operator = slice_str("user:op*")}});
     must_apply(give_roles("user:dev1", ROLE_REQUESTER));
     catch_up_to(store, T0 + 2 * YEAR_MS);
     expect_eq(admin_roles_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "proto/command/event_types.h"
+#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "store/lookup/limits.h"
 #include "store/lookup/rules.h"
@@ -315,8 +316,8 @@ static void run_seed(uint64_t seed, uint32_t steps, uint32_t done[KINDS])
     struct world *world = calloc(1, sizeof *world);
     world->seed = seed;
     random_commands_init(&world->commands, seed);
-    /* Half of the runs start at the newest level. The others start at an older level, and may raise it. */
-    fixture_use_level(seed % 2 == 0 ? level_newest() : LEVEL_FIRST + (uint32_t)(seed / 2 % (level_newest() - 1)));
+    /* Half of the runs start at the newest level. The others start at the oldest level, and may raise it. */
+    fixture_use_level(seed % 2 == 0 ? level_newest() : LEVEL_OLDEST);
     world->commands.store = world->store = new_store();
     world->twin = new_store();
     for (uint32_t i = 0; i < steps; i++)

@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 #include "store/lookup/extensions.h"
 #include "store/lookup/grant_state.h"
 #include "store/operations/limits.h"
@@ -282,15 +281,11 @@ static enum lapse_code check_access(const struct store *store, const char *resou
 
 Test(subject_index, G8_a_check_examines_a_limited_number_of_grants_and_never_denies_wrongly)
 {
-    fixture_use_level(LEVEL_FIRST);
     struct store *store = fixture_store(NULL);
     activate_grant(store, 1, "db/other", "read");
     activate_grant(store, 2, "db/busy", "write");
     for (uint64_t i = 0; i < LIMIT_CHECK_ACTIVE_SCAN; i++)
         activate_grant(store, 3 + i, "db/busy", "read");
-    expect_eq(check_access(store, "db/busy", "write"), LAPSE_OK, "feature level 1 has no limit");
-    expect_eq(check_access(store, "db/busy", "drop"), LAPSE_PERMISSION_DENIED);
-    fixture_must(store, fixture_raise_level(level_newest()), T0);
     expect_eq(check_access(store, "db/busy", "write"), LAPSE_RESOURCE_EXHAUSTED);
     expect_eq(check_access(store, "db/busy", "read"), LAPSE_OK);
     expect_eq(check_access(store, "db/other", "read"), LAPSE_OK);

@@ -3,7 +3,6 @@
 #include "base/clock.h"
 #include "client/lib/guard/guard_internal.h"
 #include "client/lib/guard/limits.h"
-#include "proto/command/levels.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
 static const struct lapse_guard_session_result failed = {.failure = "kill: not permitted"};
@@ -31,7 +30,6 @@ static void begin_point(struct fixture *f, uint32_t terminate_timeout_ms)
     f->options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
     f->options.lease_ms = f->edge->ttl_ms = 60000;
     f->options.terminate_timeout_ms = terminate_timeout_ms;
-    f->edge->level = LEVEL_SECOND;
     open_guard(f);
     ready(f);
     WAIT_FOR(f->edge, f->edge->messages.n_reports == 1);
@@ -741,7 +739,7 @@ Test(guard_exposures, G5_a_report_bounds_the_grants_of_all_sessions_that_no_comm
     end(&f);
 }
 
-Test(guard_exposures, G5_a_new_instance_reports_no_revision_of_an_earlier_one_and_none_at_feature_level_1)
+Test(guard_exposures, G5_a_new_instance_reports_no_revision_of_an_earlier_one)
 {
     struct fixture f;
     begin_point(&f, 60000);
@@ -754,11 +752,6 @@ Test(guard_exposures, G5_a_new_instance_reports_no_revision_of_an_earlier_one_an
     end_instance(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_reports > n_reports);
     expect_eq(wait_for_window(&f, 1), 1);
-    SET(f.edge, level, LEVEL_FIRST);
-    n_reports = wait_until_synchronized(&f).n_reports;
-    fake_edge_disconnect(f.node);
-    WAIT_FOR(f.edge, f.edge->messages.n_reports > n_reports);
-    expect_eq(wait_for_window(&f, 1), 0);
     end(&f);
 }
 

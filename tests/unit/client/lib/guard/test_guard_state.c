@@ -180,7 +180,7 @@ Test(guard_state, events_before_a_snapshot_or_within_one_are_refused)
     expect_not(guard_state_event(&state, EPOCH, 5));
     expect_not(guard_state_progress(&state, EPOCH, 5));
     state = complete_at(10);
-    expect(guard_state_resync(&state, 11 * SECOND));
+    guard_state_resync(&state);
     expect_not(guard_state_event(&state, EPOCH, 11));
     expect_not(guard_state_progress(&state, EPOCH, 11));
 }
@@ -189,7 +189,7 @@ Test(guard_state, G5_a_snapshot_older_than_the_cache_is_refused)
 {
     struct guard_state state = complete_at(10);
     expect_not(guard_state_snapshot_end(&state, EPOCH, 30), "the snapshot was not announced");
-    expect(guard_state_resync(&state, 11 * SECOND));
+    guard_state_resync(&state);
     expect_not(guard_state_snapshot_end(&state, EPOCH, 9));
     expect(state.resyncing);
     expect(guard_state_snapshot_end(&state, EPOCH, 10));
@@ -199,7 +199,7 @@ Test(guard_state, G5_a_snapshot_older_than_the_cache_is_refused)
 Test(guard_state, a_point_keeps_deciding_while_it_resyncs)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
-    expect(guard_state_resync(&state, 11 * SECOND));
+    guard_state_resync(&state);
     expect_eq(guard_state_phase(&state, 11 * SECOND), GUARD_DECIDING);
     guard_state_receive(&state);
     expect_eq(state.received, 10, "the old cache denies no more than it did");
@@ -208,7 +208,7 @@ Test(guard_state, a_point_keeps_deciding_while_it_resyncs)
 Test(guard_state, an_interrupted_snapshot_is_discarded)
 {
     struct guard_state state = complete_at(10);
-    expect(guard_state_resync(&state, 11 * SECOND));
+    guard_state_resync(&state);
     guard_state_disconnected(&state);
     guard_state_connected(&state);
     expect_eq(state.revision, 10, "the guard resumes after its cached revision");
@@ -221,21 +221,11 @@ Test(guard_state, G5_a_second_registration_is_refused_and_a_resumption_is_not)
 {
     struct guard_state state = deciding_from(10 * SECOND, 3000);
     expect(guard_state_registered(&state, 500, 3), "another node admits the same registration at a later revision");
-    expect(guard_state_resync(&state, 99 * SECOND), "the registration can outlast the lease");
     expect_not(guard_state_registered(&state, 500, 499));
     state = new_state();
     expect_not(guard_state_registered(&state, 500, 499), "the instance has no cache, but it has ended");
     guard_state_ended(&state, false);
     expect(guard_state_registered(&state, 600, 599), "a new instance");
-}
-
-Test(guard_state, G5_a_resync_from_a_node_of_0_6_0_requires_a_valid_lease)
-{
-    struct guard_state state = deciding_from(10 * SECOND, 3000);
-    expect(guard_state_registered(&state, 500, 0));
-    expect_not(guard_state_resync(&state, 13 * SECOND));
-    expect_not(state.resyncing);
-    expect(guard_state_resync(&state, 13 * SECOND - 1));
 }
 
 /* --- histories ---------------------------------------------------------------------------------------------------- */
@@ -271,7 +261,7 @@ Test(guard_state, G5_a_later_epoch_is_accepted_only_when_signed_and_empties_the_
 Test(guard_state, G5_a_snapshot_of_another_epoch_is_refused_whatever_was_announced)
 {
     struct guard_state state = complete_at(10);
-    expect(guard_state_resync(&state, 11 * SECOND));
+    guard_state_resync(&state);
     expect_not(guard_state_snapshot_end(&state, EPOCH + 1, 40));
     expect_eq(state.epoch, EPOCH);
 }
