@@ -15,8 +15,8 @@
 /* Maximum number of accounts that SCIM clients have disabled. At most half of them may be accounts that have never
  * logged in. The lock of a disabled person counts against this limit, not against LIMIT_LOCKS. */
 #define LIMIT_LEAVERS 262144u
-/* Maximum number of offboarded names. From feature level 3, their locks count against this limit, not against
- * LIMIT_LOCKS. Every enforcement point stores all of them. */
+/* Maximum number of offboarded names. Their locks count against this limit, not against LIMIT_LOCKS. Every enforcement
+ * point stores all of them. */
 #define LIMIT_OFFBOARDINGS 262144u
 
 #endif

@@ -61,8 +61,8 @@
 /* Maximum number of people's identity provider accounts. Each account stores a name and the person's last known
  * groups. */
 #define LIMIT_ACCOUNTS 65536u
-/* From feature level 3, the number of accounts of offboarded or disabled persons that do not count against
- * LIMIT_ACCOUNTS. It is one for each offboarding and each leaver. */
+/* The number of accounts of offboarded or disabled persons that do not count against LIMIT_ACCOUNTS. It is one for each
+ * offboarding and each leaver. */
 #define LIMIT_FORMER_ACCOUNTS 524288u
 /* Maximum number of eligibilities. */
 #define LIMIT_ELIGIBILITIES 65536u

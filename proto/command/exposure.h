@@ -118,7 +118,7 @@ enum selector_kind {
     SELECT_LOGOUT = 5,        /* Selects the logins of `filter.person`; with `login`, only that login. */
     SELECT_HOLD = 6, /* Selects the grants that the operator `by` revoked between the barrier's ID and its revision. */
     SELECT_LEAVERS = 7,   /* Selects the people who were disabled when an operator confirmed a mass revocation. */
-    SELECT_POINT_LOCK = 8 /* Selects all access through the enforcement point `point`. Needs feature level 2. */
+    SELECT_POINT_LOCK = 8 /* Selects all access through the enforcement point `point`. */
 };
 
 /* Describes which access a revocation, lock or logout ends. */

@@ -41,10 +41,10 @@ enum object_kind {
     OBJECT_TASK_CARRIED = 26, /* Finds a principal's tasks. The name is "PRINCIPAL TASK" or " REQUESTER TASK". */
     OBJECT_CATALOG = 27,      /* lapse.v1.Catalog, named by its point's ID. */
     OBJECT_EXPOSURE = 28,     /* lapse.v1.Exposure (store/enforcement/exposures.h). */
-    /* lapse.v1.Lock: a lifted lock that an enforcement point may have missed. Needs feature level 2. */
+    /* lapse.v1.Lock: a lifted lock that an enforcement point may have missed. */
     OBJECT_LIFTED_LOCK = 29,
     OBJECT_EXPOSURE_SUMMARY = 30, /* See store/enforcement/exposure_summary.c. */
-    /* lapse.v1.RoleExpiry: an assignment that has expired, until an operator decides. Needs feature level 3. */
+    /* lapse.v1.RoleExpiry: an assignment that has expired, until an operator decides. */
     OBJECT_EXPIRED_ROLE = 31,
     OBJECT_KINDS
 };
