@@ -152,6 +152,19 @@ class RaisedRecordings(Recordings):
         self.assert_recorded_state()
         self.assert_audit_is_kept()
 
+    def test_a_new_node_receives_the_snapshot_instead_of_the_old_entries(self):
+        cluster = self.cluster
+        cluster.node.peer_port = PEER_ADDRESSES[1][1]
+        cluster.unpack(self.release, name=self.archive)
+        cluster.start_node()
+        follower = cluster.start_follower(cluster.query("cluster", "status")[0]["cluster"])
+        cluster.lapse("ops", "cluster", "add-node", 2, f"{follower.host}:{follower.peer_port}")
+
+        def read_digest(node):
+            return json.loads(cluster.output("ops", "cluster", "status", "--output", "json", node=node))["digest"]
+
+        eventually("both nodes have one digest", lambda: read_digest(follower) == read_digest(cluster.node))
+
     def test_a_log_that_begins_at_an_old_level_is_not_replayed(self):
         self.cluster.unpack(self.release, name=self.archive)
         (snapshot,) = self.node.dir.glob("*.snapshot")
