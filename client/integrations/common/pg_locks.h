@@ -15,13 +15,16 @@ extern const char pg_locks_no_timeout[];
 /* Acquires the locks inside the transaction. The transaction holds nothing else, unless its last statement used the
  * extended protocol. That statement's snapshot remains until the next statement. */
 extern const char pg_locks_acquire[];
-/* Returns what another session waits for, or no row. Run it every PG_LOCKS_YIELD_MS, after pg_stat_clear_snapshot().
+/* Returns a word for each kind of waiting session. Run it every PG_LOCKS_YIELD_MS, after pg_stat_clear_snapshot().
  *
- *   catalog       An administrator needs one of the locks, as for VACUUM FULL or REINDEX, and logins queue behind it.
- *                 The caller must release the locks for a moment.
- *   transaction   CREATE INDEX CONCURRENTLY or pg_repack waits for the transaction to finish. Any owner of a table can
- *                 cause this, so the caller must first acquire the locks on another connection. */
+ *   administrator   An administrator needs one of the locks, as for VACUUM FULL or REINDEX, and logins queue behind it.
+ *                   The caller must release the locks for a moment.
+ *   user            Another role has requested such a lock. The caller must run pg_locks_cancel_users.
+ *   transaction     CREATE INDEX CONCURRENTLY or pg_repack waits for the transaction to finish. Any owner of a table
+ *                   can cause this, so the caller must first acquire the locks on another connection. */
 extern const char pg_locks_find_waiter[];
+/* Cancels the statements that wait for one of the locks, except for those of administrators. */
+extern const char pg_locks_cancel_users[];
 #define PG_LOCKS_YIELD_MS 1000
 
 #endif

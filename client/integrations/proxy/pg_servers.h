@@ -54,8 +54,9 @@ bool pg_servers_reconnect(struct pg_servers *pg_servers);
 /* Receives the space-separated PIDs of the backends that hold or await an exclusive lock on a system catalog. Returns
  * true if it will terminate one of them. */
 typedef bool (*pg_lockers_cb)(void *arg, const struct pg_server *pg_server, const char *pids);
-/* Releases and reacquires the reserved locks (pg_locks.h) if an administrator is waiting for them, unless `terminate`
- * returns true. Sets `needs_new_connection`. Call it periodically. */
+/* Releases and reacquires the reserved locks (pg_locks.h) if an administrator is waiting for them, and cancels the
+ * waiting statements of other roles. Does neither if `terminate` returns true. Sets `needs_new_connection`. Call it
+ * periodically. */
 void pg_servers_manage_locks(struct pg_servers *pg_servers, pg_lockers_cb terminate, void *arg);
 /* Returns true, and sets `error`, if the connection has been unable to reserve its locks or to verify terminations
  * for some seconds. */

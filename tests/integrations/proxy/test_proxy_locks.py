@@ -73,9 +73,20 @@ class Locks(ProxyCase):
     def test_G8_only_an_administrator_receives_a_reserved_lock(self):
         """The proxy does not terminate the direct session, which stands for a user of another proxy or database."""
         direct, before = self.enterContext(self.server.session("other")), eventually("reserved", self.reservation)
-        direct.ask("set lock_timeout = '2500ms'")
-        self.assertIn("lock timeout", direct.ask("create rule r as on insert to pg_auth_members do nothing"))
+        direct.ask("set statement_timeout = '30s'")  # This only keeps a failing test from hanging.
+        for catalog in "pg_authid", "pg_proc":
+            self.assertIn("due to user request", direct.ask(f"create rule r as on insert to {catalog} do nothing"))
+            self.assertEqual(self.server.sql("select 'logged in'"), "logged in")
         self.assertEqual(self.reservation(), before)
+        self.assertTrue(*self.revoked(self.granted))
+
+    def test_G11_a_statement_that_the_proxy_may_not_cancel_receives_the_reserved_lock(self):
+        direct, before = self.enterContext(self.server.session("other")), eventually("reserved", self.reservation)
+        direct.ask("set statement_timeout = '30s'")  # This only keeps a failing test from hanging.
+        self.addCleanup(self.admin.ask, "grant execute on function pg_cancel_backend to public")
+        self.admin.ask("revoke execute on function pg_cancel_backend from public")
+        self.assertRegex(direct.ask("create rule r as on insert to pg_authid do nothing"), "must be owner|denied")
+        eventually("the locks are reserved again", lambda: self.reservation() not in ("", before))
         self.assertTrue(*self.revoked(self.granted))
 
     def test_G8_a_failed_query_does_not_release_the_reserved_locks(self):
