@@ -35,6 +35,10 @@ def from_guide(*words, heading="## Protect a managed server"):
     return documents.block("docs/guides/databases.md", *words, heading=heading)
 
 
+def from_reference(*words, heading):
+    return documents.block("docs/reference/databases.md", *words, heading=heading)
+
+
 class Relay:
     """Forwards a socket to `server`. It calls `hooks[marker]` once, before it forwards a request that contains the
     marker, and closes the connection instead if the hook returns True."""
@@ -246,16 +250,76 @@ class SessionRoles(ProxyCase):
         before = self.server.sql(version)
         code, output = self.check()
         self.assertEqual((code, self.server.sql(version)), (0, before), output)
-        self.assertIn(f"cannot be dropped while objects depend on them: {owner.role}.", output)
+        self.assertIn(f"cannot be dropped, because objects depend or depended on them: {owner.role}.", output)
         standing = "".join(line for line in output.splitlines() if "standing access" in line)
         self.assertIn("app", standing)
         self.assertNotIn("lapse_session_", standing)
         self.run_as("lapse_proxy", re.search(r"as lapse_proxy: (.*)", output)[1])
-        eventually("a later login drops the role", lambda: has_only(bystander.role))
+        self.assertNotIn(owner.role, self.roles())
+
+    def count_rows_of_logins(self, proxy):
+        """Returns the rows that five logins read from the catalogs of roles. A backend reports them when it exits.
+        From version 16, the server itself reads all memberships of the control role."""
+        catalogs = "pg_authid,pg_shdepend" + (",pg_auth_members" if major_version() < 16 else "")
+        rows = f"select sum(seq_tup_read + idx_tup_fetch) from pg_stat_sys_tables where relname = any('{{{catalogs}}}')"
+        others = "select count(*) from pg_stat_activity where datname = 'orders' and application_name !~ 'watchdog'"
+
+        def read():
+            eventually("the backends have exited", lambda: self.server.sql(others) == "0")
+            return int(self.server.sql(rows))
+
+        before = read()
+        for _ in range(5):
+            self.assertEqual(proxy.psql("write", "table orders").stdout, "new\n")
+        return read() - before
+
+    def test_G11_logins_do_not_inspect_the_roles_that_remain(self):
+        self.disable_prepared_transactions()
+        leave_roles = """do $$declare r text; begin for i in 1..2000 loop
+            r := format('lapse_session_%s_%s', 'orders_write'::regrole::oid, to_hex(i));
+            execute format('create role %I; alter large object %s owner to %1$I', r, lo_create(0));
+            end loop; end$$"""
+        self.server.sql(f"{leave_roles}; analyze", "orders")
+        proxy, _ = self.start_proxy(), self.grant("write")
+        eventually("the proxy admits the user", lambda: proxy.psql("write", "").returncode == 0)
+        # The scanner of standing access reads all roles once, at a time of its own choice.
+        self.assertLess(min(self.count_rows_of_logins(proxy) for _ in range(3)), 2000)
+        self.assertRegex(self.check()[1], r"depended on them: .* and 1980 more")
+
+    def test_the_reference_drops_all_roles_that_remain(self):
+        proxy, _ = self.start_proxy(), self.grant("write")
+        bystander, owner, other = self.connect_bystander(proxy), self.connect(proxy), self.connect(proxy)
+        pin = f"alter default privileges grant select on tables to {other.role}, {bystander.role}"
+        self.assertEqual(owner.ask(f"set role none; {pin}; select lo_create(4711)"), "4711")
+        self.server.sql(f"select pg_terminate_backend({owner.pid}, 60000), pg_terminate_backend({other.pid}, 60000)")
+
+        def have_lost_membership():
+            proxy.psql("write", "")
+            return self.roles("not pg_has_role(oid, 'orders_write', 'member')") == {owner.role, other.role}
+
+        eventually("both roles remain without their membership", have_lost_membership)
+        script = from_reference("gexec", heading="## Session roles").replace("\\gexec", "")
+        self.run_as("lapse_proxy", self.log_in("lapse_proxy", script).stdout.replace("\n", ";"))
+        self.assertEqual(self.roles() & {owner.role, other.role, bystander.role}, {bystander.role})
+
+    def test_G5_a_user_cannot_remove_the_row_policy_of_the_reference(self):
+        self.disable_prepared_transactions()
+        rows = "insert into orders values ('archived'); alter table orders enable row level security"
+        self.run_as("admin", f"{rows}; create policy named on orders to orders_write using (false)")
+        code, output = self.check()
+        self.assertEqual((code, "policy named on table" in output), (0, major_version() >= 16), output)
+        self.run_as("admin", from_reference("POLICY", heading="## Row policies").replace("_read", "_write"))
+        self.grant("write")
+        session = self.connect(self.start_proxy())
+        session.ask("drop owned by orders_write")
+        if major_version() >= 18:
+            self.assertNotIn("named", self.server.sql("select polname from pg_policy", "orders"))
+        self.assertEqual(session.ask("table orders; set role none; table orders"), "new\nnew")
+        self.assertNotIn("DROP OWNED BY orders", self.check()[1])
 
     def test_G5_prepared_transactions_are_rolled_back_also_after_the_session_role_was_dropped(self):
         proxy, sibling = self.start_proxy(), self.start_proxy("sibling")
-        self.connect_bystander(proxy)
+        bystander = self.connect_bystander(proxy)
         for switch, is_dropped in ("reset role", True), ("set role none", False):
             grant, watchdog = self.grant("write"), self.watchdog_of(proxy)
             session = self.connect(proxy)
@@ -270,6 +334,12 @@ class SessionRoles(ProxyCase):
             self.revoked(grant)
             self.wait_enforced(grant)
             self.assertEqual(self.server.sql("select gid from pg_prepared_xacts"), "")
+            self.assertIn(last, self.roles(), "the watchdog's login spends no time on unused roles")
+        used = self.roles() - {bystander.role}
+        eventually(
+            "later logins also drop the roles of the rollbacks",
+            lambda: proxy.psql("write", "", person="dev2").returncode == 0 and not used & self.roles(),
+        )
 
     # --- crashes ------------------------------------------------------------------------------------------------------
 
@@ -394,6 +464,19 @@ class SessionRoles(ProxyCase):
         self.assertIn(f"app can become orders_write without the proxy: REVOKE {session.role} FROM app", output)
         self.assertRegex(output, f"app.* is a member of orders_write through {session.role}")
 
+    def test_check_reports_why_logins_cannot_drop_unused_roles(self):
+        self.disable_prepared_transactions()
+        self.server.sql("revoke usage on language plpgsql from public", "orders")
+        code, output = self.check()
+        self.assertEqual(code, 1, output)
+        self.server.sql(re.search("GRANT USAGE ON LANGUAGE.*", output)[0], "orders")
+        self.assertNotIn("cannot drop", self.check()[1])
+
+        role = self.server.sql("select format('lapse_session_%s_0', 'orders_read'::regrole::oid)")
+        self.run_as("admin", f"create role {role} in role orders_read")
+        code, output = self.check()
+        self.assertEqual((code, f"DROP ROLE {role}" in output), (0, major_version() >= 16), output)
+
     def test_check_calls_the_functions_that_revocations_need(self):
         self.disable_prepared_transactions()
         for function in "pg_current_wal_lsn", "pg_terminate_backend":
@@ -415,3 +498,22 @@ class SessionRoles(ProxyCase):
         self.assertNotIn("TEMPORARY", self.check()[1])
         self.assertIn("permission denied", self.connect(proxy).ask(create))
         self.run_as("app", create)
+
+    def test_check_reports_a_temporary_function_that_has_survived_the_privilege(self):
+        self.disable_prepared_transactions()
+        self.grant("write")
+        proxy, create = self.start_proxy(), "create function pg_temp.{}() returns int security definer return 1"
+        session = self.connect(proxy)
+        self.assertEqual(session.ask(f"{create.format('f')}; set role none; {create.format('g')}"), "")
+        self.assertNotIn("DROP ROUTINE", self.check()[1])
+        self.run_as("admin", from_guide("TEMPORARY", heading="## Revoke the TEMPORARY privilege"))
+        self.server.sql("checkpoint")
+        self.server.stop(signal.SIGQUIT)  # A crash also leaves temporary objects behind.
+        self.server.start()
+        code, output = self.check()
+        self.assertEqual(code, 0, output)
+        self.assertRegex(output, r"DROP ROUTINE pg_temp_\d+\.f\(\), pg_temp_\d+\.g\(\) CASCADE")
+        self.server.sql("grant pg_read_all_data to admin")
+        self.run_as("lapse_proxy", f"grant {session.role} to admin")
+        self.run_as("admin", f"grant orders_write to admin; {re.search('DROP ROUTINE.*', output)[0]}")
+        self.assertNotIn("DROP ROUTINE", self.check()[1])
