@@ -64,7 +64,8 @@ step_readme() {
   echo force-unsafe-io >"$system/etc/dpkg/dpkg.cfg.d/tests"
   echo "127.0.0.1 localhost $HOSTNAME" >"$system/etc/hosts"
   echo 'dev1 ALL=(ALL) NOPASSWD: ALL' >"$system/etc/sudoers.d/dev1"
-  chroot "$system" sh -ec "useradd --create-home dev1; install -d -o dev1 -g dev1 $clone"
+  # Some tests of root run the built programs as other users, which cannot enter a private home directory.
+  chroot "$system" sh -ec "useradd --create-home --key HOME_MODE=0755 dev1; install -d -o dev1 -g dev1 $clone"
   update_sources
   commands=$(sed -n '/^```sh$/,/^```$/{/^```$/q;/^```/!p}' "$root/README.md")
   [[ $commands == scripts/quickstart*scripts/test* ]] || die "the README's first commands are no longer scripts/quickstart and scripts/test"
