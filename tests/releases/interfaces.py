@@ -130,7 +130,7 @@ def write_abi(path, library=LIBRARY):
         )
     # Without debug information, abidw lists only the symbols, and a comparison would miss every change of a type.
     assert (
-        "<class-decl name='lapse_client_options' size-in-bits" in path.read_text()
+        ElementTree.parse(path).find(".//class-decl[@name='lapse_client_options'][@size-in-bits]") is not None
     ), f"{library} has no debug information; configure the build with -Ddebug=true"
 
 

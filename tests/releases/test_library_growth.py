@@ -62,7 +62,8 @@ def build_library(tree):
     entries = json.loads((BUILD / "compile_commands.json").read_text())
     entries = [entry for entry in entries if entry["output"].startswith("client/lib/liblapse-client.a.p/")]
     sources = [tree / entry["file"] if entry["file"] == "client/rpc.c" else entry["file"] for entry in entries]
-    flags = [word for word in shlex.split(entries[0]["command"]) if re.match("-I|-D(?!_FORTIFY)", word)]
+    command = entries[0]["command"].replace("-isystem ", "-isystem")
+    flags = [word for word in shlex.split(command) if re.match("-I|-isystem|-D(?!_FORTIFY)", word)]
     flags += [f"-iquote{directory}" for directory in (tree, ROOT, BUILD)]
     link = re.search(rf"LINK_ARGS = (.*-soname,{SONAME} .*)", (BUILD / "build.ninja").read_text())[1]
     link = [word for word in shlex.split(link) if word != "client/lib/liblapse-client.a"]

@@ -105,7 +105,10 @@ FURTHER_DEFECTS = {
         "close-every-named-connection",
         {'event.get("connections", [])': 'event.get("connections", [])[:1]'},
     ),
-    "never retries a report": ("report-every-closed-connection", {"        return False\n": "        return True\n"}),
+    "never retries a report": (
+        "report-every-closed-connection",
+        {"            return str(error)\n": "            return None\n", 'f"status {status}"': "None"},
+    ),
     "never resumes": (
         "resume-an-interrupted-stream",
         {"self._is_connected.clear()": 'self._is_connected.clear(); self._run_id = None; self._terminate_all("", "")'},

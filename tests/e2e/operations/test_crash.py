@@ -137,7 +137,10 @@ class Reports(unittest.TestCase):
         version = run(LAPSED, "--version").stdout.split()[1]
         for program, number in zip(programs, 2 * [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP]):
             with self.subTest(program.name):
-                process = self.start(program, "--version", stdout=self.fill(*os.pipe()), stderr=subprocess.PIPE)
+                # A buffered write would block in a destructor of libstdc++, which has no unwind information.
+                process = self.start(
+                    "stdbuf", "-o0", program, "--version", stdout=self.fill(*os.pipe()), stderr=subprocess.PIPE
+                )
                 eventually("the handler is installed", lambda: has_handler(process.pid, number))
                 eventually("the main thread is blocked", lambda: is_sleeping(process.pid))
                 process.send_signal(number)
