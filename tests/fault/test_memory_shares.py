@@ -42,7 +42,8 @@ class MemoryShares(unittest.TestCase):
     def connect(self, user, window, **options):
         raw = Raw(self.cluster, user, self.node, entries=[(h.INITIAL_WINDOW_SIZE, window)], **options)
         self.addCleanup(raw.close)
-        raw.send(frame(h.WINDOW_UPDATE, payload=struct.pack(">I", LARGE_WINDOW)))
+        # Until the acknowledgement, the node applies the default window, and resets the streams of large requests.
+        raw.send(frame(h.SETTINGS, h.ACK) + frame(h.WINDOW_UPDATE, payload=struct.pack(">I", LARGE_WINDOW)))
         return raw
 
     def count_unsent_bytes(self):
