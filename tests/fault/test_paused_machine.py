@@ -10,7 +10,7 @@ import unittest
 import pytest
 
 from tests.support import namespaces, network
-from tests.support.harness import FAKETIME, Cluster, eventually
+from tests.support.harness import FAKETIME, Cluster, eventually, set_clock
 from tests.support.probe import WithProbes
 
 pytestmark = [
@@ -35,13 +35,13 @@ class PausedMachine(WithProbes):
     def start_machine(self):
         """Starts the machine and a guard on it."""
         self.clock = self.cluster.dir / "clock"
-        self.clock.write_text("+0\n")
+        set_clock(self.clock, "+0")
         clock = ["env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME_TIMESTAMP_FILE={self.clock}", "FAKETIME_NO_CACHE=1"]
         return self.probe("edge-1", place=[*self.machine.command, *clock], lease_ms=LEASE_MS).wait_deciding()
 
     def resume(self, probe, paused_ns):
         """Resumes the machine. Its clocks continue from where they stopped."""
-        self.clock.write_text(f"-{(time.monotonic_ns() - paused_ns) / 10**9 - 0.05:.3f}\n")
+        set_clock(self.clock, f"-{(time.monotonic_ns() - paused_ns) / 10**9 - 0.05:.3f}")
         probe.resume()
 
     def test_G5_a_guard_whose_machine_was_paused_wakes_up_denying(self):

@@ -144,6 +144,8 @@ class Abi:
 
     def size_of(self, declaration):
         found = self.types[declaration.get("type-id")]
+        if found.tag == "pointer-type-def":  # abidw 2.6 omits the size of a pointer.
+            return int(self.xml.find("abi-instr").get("address-size"))
         return int(found.get("size-in-bits") or self.size_of(next(found.iter("underlying-type"), found)))
 
     def bits_of(self, member):

@@ -113,6 +113,12 @@ def prepare_process():
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def set_clock(path, offset):
+    """Replaces a FAKETIME_TIMESTAMP_FILE atomically. On Debian 13, a program exits if it finds that file empty."""
+    path.with_suffix(".new").write_text(f"{offset}\n")
+    path.with_suffix(".new").replace(path)
+
+
 def kill_at_once(*pids):
     """Kills processes so that none of them can clean up after another.
 

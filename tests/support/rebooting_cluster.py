@@ -3,7 +3,7 @@
 import os
 import unittest.mock
 
-from tests.support.harness import FAKETIME, Cluster
+from tests.support.harness import FAKETIME, Cluster, set_clock
 
 
 class RebootingCluster(Cluster):
@@ -14,7 +14,7 @@ class RebootingCluster(Cluster):
         with unittest.mock.patch.dict(os.environ, LD_PRELOAD=FAKETIME, FAKETIME="-10d"):
             super().make()
         self.clock = self.dir / "clock"
-        self.clock.write_text("+0\n")
+        set_clock(self.clock, "+0")
         for node in self.nodes:
             node.place = [
                 "env",
@@ -30,7 +30,7 @@ class RebootingCluster(Cluster):
         for node in self.nodes:
             node.kill()
             (node.dir / "clock").unlink(missing_ok=True)
-        self.clock.write_text(f"{wrong}\n")
+        set_clock(self.clock, wrong)
         for node in self.nodes:
             node.start()
         self._channels.clear()

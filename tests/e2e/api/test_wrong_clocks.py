@@ -5,7 +5,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import FAKETIME, eventually, grpc, messages, principal
+from tests.support.harness import FAKETIME, eventually, grpc, messages, principal, set_clock
 from tests.support.rebooting_cluster import RebootingCluster
 
 pytestmark = pytest.mark.no_sanitizer
@@ -58,7 +58,7 @@ class WrongClocks(unittest.TestCase):
                 ),
             )
 
-            cluster.clock.write_text("+0\n")
+            set_clock(cluster.clock, "+0")
             eventually("the active grant allows access again", lambda: cluster.check().allowed)
             self.assertEqual(cluster.check().grant.id, kept.id)
             self.assertLess(abs(cluster.ahead_s()), 5)
@@ -73,7 +73,7 @@ class WrongClocks(unittest.TestCase):
     def test_G3_never_late_an_outage_counts_in_full_if_cluster_time_was_ahead(self):
         with Machines() as cluster:
             cluster.reboot("+2h")
-            cluster.clock.write_text("+0\n")
+            set_clock(cluster.clock, "+0")
             short = cluster.request_active(duration_ms=HOUR_S * 1000, resource="db/prod/short")
             long = cluster.request_active(duration_ms=4 * HOUR_S * 1000)
             # The machines are down for 2.5 hours, of which their clocks alone show only the last half hour.
@@ -109,7 +109,7 @@ class WrongClocks(unittest.TestCase):
             self.assertNotEqual(cluster.check().verdict, "LOCKED")
             self.assertFalse(cluster.check().allowed, "the grant must have expired, because two days may have passed")
 
-            cluster.clock.write_text("+0\n")
+            set_clock(cluster.clock, "+0")
             other = cluster.request_active()
             with self.assertRaises(grpc.RpcError) as refused:
                 cluster.set_time()

@@ -13,7 +13,7 @@ import unittest.mock
 
 import pytest
 
-from tests.support.harness import FAKETIME, LAPSE, Cluster, eventually, run
+from tests.support.harness import FAKETIME, LAPSE, Cluster, eventually, run, set_clock
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -193,7 +193,7 @@ class Clock(unittest.TestCase):
     def test_a_wall_clock_step_of_years_expires_no_certificate(self):
         with Cluster(nodes=1) as cluster:
             node, clock = cluster.nodes[0], cluster.dir / "clock"
-            clock.write_text("+0\n")
+            set_clock(clock, "+0")
             node.kill()
             node.place = [
                 "env",
@@ -208,7 +208,7 @@ class Clock(unittest.TestCase):
                 "certificates are judged by cluster time", lambda: node.metric("lapse_certificate_remaining_seconds")
             )
             for step in "+7168d", "-7168d":
-                clock.write_text(f"{step}\n")
+                set_clock(clock, step)
                 # Use a new connection, because an open one is rechecked only once a minute.
                 cluster.renew("operator", node)
                 self.assertEqual(cluster.status(node).state, "leader")

@@ -15,7 +15,7 @@ import pytest
 from tests.e2e.scim.scim_case import ScimCase
 from tests.e2e.scim.senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, ScimCluster
 from tests.support import documents
-from tests.support.harness import FAKETIME, eventually, messages, rounds
+from tests.support.harness import FAKETIME, eventually, messages, rounds, set_clock
 from tests.support.point import Point
 from tests.support.subscriber import Subscriber
 
@@ -422,7 +422,7 @@ class PausedNode(unittest.TestCase):
         with Issuer() as issuer, ScimCluster() as cluster:
             cluster.apply_issuer(issuer)
             node, clock = cluster.nodes[0], cluster.dir / "clock"
-            clock.write_text("+0\n")
+            set_clock(clock, "+0")
             node.kill()
             node.place = ["env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME_TIMESTAMP_FILE={clock}", "FAKETIME_NO_CACHE=1"]
             node.start()
@@ -435,7 +435,7 @@ class PausedNode(unittest.TestCase):
             body = json.dumps(okta.user("dev1"))
             headers = {"Authorization": okta.authorization(), "Content-Type": okta.content_type}
             okta.connection.request("PUT", f"/scim/v2/Users/{user}", body, headers)
-            clock.write_text("+600\n")
+            set_clock(clock, "+600")
             node.resume()
             # The idle timeout may close the connection first.
             with contextlib.suppress(OSError):
