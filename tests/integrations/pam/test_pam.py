@@ -1307,6 +1307,9 @@ PrintMotd no
 UseDNS no
 """
         )
+        # Since OpenSSH 9.8, a few denied logins block their address.
+        if "persourcepenalties" in harness.run("/usr/sbin/sshd", "-T", "-f", config).stdout:
+            config.write_text(config.read_text() + "PerSourcePenaltyExemptList 127.0.0.1\n")
         log = open(home / "log", "ab")
         self.addCleanup(log.close)
         process = subprocess.Popen(

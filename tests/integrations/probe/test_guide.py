@@ -46,7 +46,7 @@ class Guide(unittest.TestCase):
         reader.grant("dev1", "db/prod/orders")  # The starter policy allows this request.
         head = (reader.work / "probe.conf").read_text().partition("[target")[0]
         for targets in (
-            documents.block(reader.path, "[target stock]"),
+            documents.block(reader.path, "[target web1]"),
             documents.block("docs/man/lapse-probe.5", "[target orders]").partition("[target")[2],
         ):
             (reader.work / "others.conf").write_text(head + ("" if targets.startswith("[") else "[target") + targets)

@@ -315,6 +315,7 @@ class SessionRoles(ProxyCase):
         if major_version() >= 18:
             self.assertNotIn("named", self.server.sql("select polname from pg_policy", "orders"))
         self.assertEqual(session.ask("table orders; set role none; table orders"), "new\nnew")
+        self.run_as("admin", "drop policy if exists named on orders")
         self.assertNotIn("DROP OWNED BY orders", self.check()[1])
 
     def test_G5_prepared_transactions_are_rolled_back_also_after_the_session_role_was_dropped(self):
