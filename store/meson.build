@@ -71,6 +71,7 @@ store_sources = [
     'enforcement/standing_access.c',
     'enforcement/use_records.c',
     'enforcement/validate_points.c',
+    'enforcement/verification.c',
     'grants/bulk_revocation_walk.c',
     'grants/bulk_revocations.c',
     'grants/families.c',

@@ -181,7 +181,8 @@ static bool ends_grant(const struct ring_event *event)
  * revoking command, which is one of the following:
  * - The end of a grant or of a descendant, for any cause and possibly outside the point's scope. The resource of the
  *   command's first event is the barrier's scope.
- * - The completion of a bulk revocation. The event does not carry the scope, so all points are included. */
+ * - The completion of a bulk revocation. The event does not carry the scope, so all points are included.
+ * - The start of a verification, whose scope includes all points. */
 static void set_mark_scope(struct ring *ring, struct ring_event *event)
 {
     const bool starts_barrier = event->barrier != 0 && event->barrier != ring->barrier;
@@ -192,7 +193,8 @@ static void set_mark_scope(struct ring *ring, struct ring_event *event)
     if (starts_barrier)
         ring->barrier = event->barrier;
     ring->paced_bytes += event->is_paced ? event->payload->len : 0;
-    if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED || ring->paced_bytes >= RING_PACING_MARK_BYTES) {
+    if (event->type == STORE_EVENT_BULK_REVOCATION_COMPLETED || event->type == STORE_EVENT_VERIFICATION_STARTED ||
+        ring->paced_bytes >= RING_PACING_MARK_BYTES) {
         ring->paced_bytes = 0;
         event->mark_scope = blob_new(slice_str("*"));
     } else if (ring->barrier_scope != NULL) {

@@ -29,6 +29,7 @@ struct event_message {
     const struct session *session;
     const struct grant_use *use;
     const struct bulk_revocation *bulk_revocation;
+    const struct verification *verification;
     struct slice actor;
     const struct object *object;
     struct slice receipts;  /* Encoded FIELD_EVENT_RECEIPTS fields. */

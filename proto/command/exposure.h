@@ -117,8 +117,11 @@ enum selector_kind {
     SELECT_RESOURCE_LOCK = 4, /* Selects all access to `filter.resource`. */
     SELECT_LOGOUT = 5,        /* Selects the logins of `filter.person`; with `login`, only that login. */
     SELECT_HOLD = 6, /* Selects the grants that the operator `by` revoked between the barrier's ID and its revision. */
-    SELECT_LEAVERS = 7,   /* Selects the people who were disabled when an operator confirmed a mass revocation. */
-    SELECT_POINT_LOCK = 8 /* Selects all access through the enforcement point `point`. */
+    SELECT_LEAVERS = 7,    /* Selects the people who were disabled when an operator confirmed a mass revocation. */
+    SELECT_POINT_LOCK = 8, /* Selects all access through the enforcement point `point`. */
+    /* Selects the grants that match `filter` and were revoked before the barrier, or that have ended and that a policy
+     * with `revoke_disallowed` no longer allows. */
+    SELECT_REVOKED = 9
 };
 
 /* Describes which access a revocation, lock or logout ends. */

@@ -95,6 +95,11 @@ struct session {
     struct slice advisory;
 };
 
+/* The scope of a verification of earlier revocations. An empty member matches all grants. */
+struct verification {
+    struct slice requester, policy;
+};
+
 /* A bulk revocation in progress. */
 struct bulk_revocation {
     uint64_t id; /* The revision of BULK_REVOCATION_STARTED, which is also its barrier's ID. */

@@ -353,6 +353,9 @@ lapse_result command_canonical(struct command *command, struct slice own, struct
         break;
     case COMMAND_BULK_REVOKE:
         return filter_canonical(&command->bulk_revoke.filter, own, arena, error);
+    case COMMAND_VERIFY_REVOCATIONS:
+        visit_name(&names, &command->verify_revocations.requester, "requester");
+        break;
     case COMMAND_UNLOCK:
         return canonicalize_lock_name(command, &naming, error);
     case COMMAND_APPLY_CHANGES:

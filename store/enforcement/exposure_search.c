@@ -205,6 +205,7 @@ static bool add_named_grants(struct exposure_search *search)
     case SELECT_GRANT:
         return add_series(search, selection->slot);
     case SELECT_FILTER:
+    case SELECT_REVOKED:
     case SELECT_SUBJECT_LOCK:
     case SELECT_LOGOUT:
         return add_filter(search, &selection->selector);

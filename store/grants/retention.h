@@ -2,7 +2,7 @@
 #ifndef LAPSE_STORE_GRANTS_RETENTION_H
 #define LAPSE_STORE_GRANTS_RETENTION_H
 
-#include "store/state/internal.h"
+#include "store/state/apply.h"
 
 /* Removes a grant that is in a final state and has no children. If it was the last child, its parent becomes
  * removable. Returns the additional work for exposures, as an equivalent number of timers. */
@@ -13,5 +13,7 @@ bool retention_note_attempt(struct store *store, int64_t now_ms);
 /* Removes the oldest grants in a final state while their number or size exceeds the limit, at most LIMIT_ADVANCE_BATCH
  * of them. Returns the number of removed grants. */
 uint32_t transition_trim(struct store *store);
+/* Applies RECORD_SETTLED_REVISION, which emits no event. The settled revision never decreases. */
+lapse_result retention_apply_settled(struct apply *apply) LAPSE_MUST_USE;
 
 #endif

@@ -20,5 +20,9 @@ lapse_result locks_validate_offboard(const struct command *command, struct lapse
 lapse_result locks_apply_offboard(struct apply *apply) LAPSE_MUST_USE;
 /* Validates locks in a snapshot, and removes them when they expire. */
 extern const struct object_module lock_module;
+/* Checks that an unlock lifts only a lock that its caller has seen, because an unlock can be applied long after it was
+ * sent. `seen` is the command's revision, or 0 if it has none, and `revision` is that of the lock's last change.
+ * Returns FAILED_PRECONDITION if the lock is newer, and INVALID_ARGUMENT if the store has not reached `seen`. */
+lapse_result locks_check_seen(struct apply *apply, uint64_t seen, uint64_t revision) LAPSE_MUST_USE;
 
 #endif

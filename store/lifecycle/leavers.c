@@ -300,9 +300,11 @@ lapse_result leavers_apply(struct apply *apply)
     if (leavers_read(object).ending)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "the user's grants are still being revoked; try again in a moment");
-    if (apply_acts(apply, lapse_ok()))
+    const lapse_result result =
+        locks_check_seen(apply, apply->command->enable_account.revision, leavers_read(object).revision);
+    if (apply_acts(apply, result))
         remove_one(apply, object, apply->command->enable_account.reason);
-    return lapse_ok();
+    return result;
 }
 
 /* --- Holds -------------------------------------------------------------------------------------------------------- */

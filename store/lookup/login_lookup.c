@@ -127,6 +127,9 @@ static uint32_t persons_of(const struct command *command, struct slice names[5])
         CHECK(lapse_is_ok(lock_decode(command->lock.lock, &lock, NULL)));
         names[0] = lock.target;
         return lock.kind == LOCK_SUBJECT;
+    case COMMAND_VERIFY_REVOCATIONS:
+        names[0] = command->verify_revocations.requester;
+        return 1;
     case COMMAND_BULK_REVOKE:
         filter = &command->bulk_revoke.filter;
         names[0] = filter->subject, names[1] = filter->requester, names[2] = filter->approver;

@@ -275,6 +275,7 @@ static const char *find_refusal(const struct store *store, const struct command 
     case COMMAND_CANCEL:
     case COMMAND_REVOKE:
     case COMMAND_BULK_REVOKE:
+    case COMMAND_VERIFY_REVOCATIONS:
     case COMMAND_TERMINATE_SESSION:
     case COMMAND_PREFER_LEADER:
     case COMMAND_RESOLVE_EXPOSURE:

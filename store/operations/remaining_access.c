@@ -155,6 +155,7 @@ static enum remaining_result search_selection(struct remaining_search *search, c
         search_nearby(search, name, selection->scope);
         break;
     case SELECT_LEAVERS: /* All access of these people is locked and revoked. */
+    case SELECT_REVOKED: /* A verification ends no access. */
         break;
     case SELECT_POINT_LOCK:
         return REMAINING_OTHER_POINTS;

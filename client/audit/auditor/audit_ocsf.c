@@ -63,6 +63,7 @@ static const struct mapping mappings[] = {
     {"EVENT_SESSION_STARTED", AUTHORIZE_SESSION, ASSIGN_PRIVILEGES, "session", "id", INFORMATIONAL},
     {"EVENT_SESSION_ENDED", AUTHORIZE_SESSION, OTHER, "session", "id", INFORMATIONAL},
     {"EVENT_SESSION_ENDING", AUTHORIZE_SESSION, OTHER, "session", "id", LOW},
+    {"EVENT_VERIFICATION_STARTED", ENTITY, CREATE, "verification", "", INFORMATIONAL},
     {"EVENT_BULK_REVOCATION_STARTED", ENTITY, CREATE, "bulk_revocation", "id", LOW},
     {"EVENT_BULK_REVOCATION_COMPLETED", ENTITY, UPDATE, "bulk_revocation", "id", LOW},
     {"EVENT_POLICY_APPLIED", ENTITY, CREATE, "policy", "name", LOW},

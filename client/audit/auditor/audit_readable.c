@@ -8,7 +8,9 @@
 static const struct addition {
     const char *type, *name;
 } additions[] = {
+    {"lapse.v1.Event", "verification"},
     {"lapse.v1.EventType", "EVENT_POINT_ACTIVATED"},
+    {"lapse.v1.EventType", "EVENT_VERIFICATION_STARTED"},
     {"lapse.v1.Exposure", "after_revision"},
     {"lapse.v1.Exposure", "confined"},
     {"lapse.v1.Issuer", "authorization_parameters"},
