@@ -82,6 +82,14 @@
      .fallback = "enforced",                                                                                           \
      .help = "wait until the change is committed, until every enforcement point denies access (received), or until "   \
              "all sessions are also terminated (enforced). The first two levels ignore every exposure"}
+#define CHANGE_UNTIL_FLAG                                                                                              \
+    {.name = "until",                                                                                                  \
+     .value = "LEVEL",                                                                                                 \
+     .kind = CLI_CHOICE,                                                                                               \
+     .choices = "committed enforced",                                                                                  \
+     .fallback = "enforced",                                                                                           \
+     .help =                                                                                                           \
+         "wait until the change is committed, or until the sessions of the revoked grants are terminated (enforced)"}
 #define REASON_FLAG                                                                                                    \
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "the reason, which is recorded in the audit log"}
 #define KEYS_FLAG                                                                                                      \

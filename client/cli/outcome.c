@@ -458,7 +458,7 @@ void outcome_print_json(struct cli_outcome *outcome, const struct codec_message 
 static void print_details(const struct cli_outcome *outcome, const struct lapse_barrier *barrier)
 {
     struct cli *cli = outcome->cli;
-    if (cli_output(cli) == CLI_JSON)
+    if (cli_output(cli) == CLI_JSON || outcome->is_verification)
         return;
     fflush(cli->out);
     const struct details details = fetch_details(outcome, barrier);
@@ -517,10 +517,11 @@ int outcome_report_change(struct cli_outcome *outcome, const char *name, const c
     return outcome_finish(outcome, &barrier);
 }
 
-int outcome_of_barrier(struct cli *cli, uint64_t id)
+static int await_barrier(struct cli *cli, uint64_t id, bool is_verification)
 {
     struct cli_outcome outcome = new_outcome(cli);
     struct lapse_error error;
+    outcome.is_verification = is_verification;
     if (!lapse_is_ok(refresh_view(&outcome, id, cli->timeout_ms, &error))) {
         fprintf(stderr, "lapse: the change is committed, but the outcome of revocation %" PRIu64 " is unknown\n", id);
         return cli_fail(&error);
@@ -531,4 +532,14 @@ int outcome_of_barrier(struct cli *cli, uint64_t id)
         output_barrier(cli->out, &barrier);
     barrier.grant_id = ""; /* outcome_finish releases the view */
     return outcome_finish(&outcome, &barrier);
+}
+
+int outcome_of_barrier(struct cli *cli, uint64_t id)
+{
+    return await_barrier(cli, id, false);
+}
+
+int outcome_of_verification(struct cli *cli, uint64_t id)
+{
+    return await_barrier(cli, id, true);
 }

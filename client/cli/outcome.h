@@ -16,6 +16,7 @@ struct cli_outcome {
     bool is_required;
     /* outcome_print_json and outcome_finish also print the access that remains. */
     bool lists_remaining;
+    bool is_verification;           /* The barrier has ended no access, so the output omits the supervised units. */
     bool waits;                     /* --wait was given. */
     struct lapse_error failure;     /* The call's error; LAPSE_OK if it succeeded. */
     struct lapse_barrier_view view; /* The last response of GetBarrier; zeroed if there is none. */
@@ -50,6 +51,9 @@ int outcome_report_change(struct cli_outcome *outcome, const char *name, const c
 
 /* Waits for the barrier `id` of a call that could not wait for it, and prints it. Returns the exit code. */
 int outcome_of_barrier(struct cli *cli, uint64_t id);
+/* Works like outcome_of_barrier for the barrier of Enforcement.VerifyRevocations. A success that depends on no
+ * attestation prints nothing. */
+int outcome_of_verification(struct cli *cli, uint64_t id);
 /* Polls a barrier until it succeeds, until nothing can change it, or until --timeout. Replaces `view`. */
 void outcome_poll(struct cli *cli, struct lapse_barrier_view *view);
 /* Prints the exposures that match a barrier, or the attestations that have resolved them. */

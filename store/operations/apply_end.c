@@ -1,5 +1,6 @@
 #include "store/operations/apply_end.h"
 
+#include "proto/command/levels.h"
 #include "proto/grant/use.h"
 #include "store/grants/families.h"
 #include "store/grants/task_end.h"
@@ -34,6 +35,17 @@ lapse_result use_validate(const struct command *command, struct lapse_error *err
     return lapse_ok();
 }
 
+/* Records the time of a grant's last use, at which its cool-down starts. The usage record of the enforcement point
+ * arrives only later. */
+static void record_last_use(struct apply *apply, uint32_t slot)
+{
+    struct store *store = apply->store;
+    struct grant_record *record = record_edit(&store->records, slot);
+    digest_sub(&store->digest, digest_grant_use(record));
+    record->last_use_ms = u48_of((uint64_t)apply->now_ms);
+    digest_add(&store->digest, digest_grant_use(record));
+}
+
 lapse_result apply_use(struct apply *apply)
 {
     uint32_t slot, count = apply->command->use.count;
@@ -60,6 +72,8 @@ lapse_result apply_use(struct apply *apply)
     if (count > 0) {
         /* Without `max_uses`, the counter saturates and the grant stays active. */
         uses = uses + count > LIMIT_USES_MAX ? LIMIT_USES_MAX : uses + count;
+        if (uses == max && apply->command->use.in_progress && apply->store->level >= LEVEL_FIFTH)
+            record_last_use(apply, slot);
         transition_edit(apply, slot)->uses = uses;
         transition_move(apply, slot, transition);
     }

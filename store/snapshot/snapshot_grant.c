@@ -83,8 +83,9 @@ static const char *check_steps(const struct grant *grant)
     is_valid = is_valid && (ended || approved == (grant->state != GRANT_PENDING));
     is_valid = is_valid && (ended || activated == (grant->state == GRANT_ACTIVE));
     is_valid = is_valid && (grant->max_uses == 0 || grant->uses <= grant->max_uses) && grant->uses <= LIMIT_USES_MAX;
-    is_valid = is_valid && (grant->times_used == 0 ? grant->last_use_ms == 0 : activated) && grant->first_use_ms >= 0 &&
-               grant->first_use_ms <= grant->last_use_ms && grant->last_use_ms <= LIMIT_TIME_MS_MAX;
+    is_valid = is_valid && (grant->times_used > 0 || grant->uses > 0 ? activated : grant->last_use_ms == 0) &&
+               grant->first_use_ms >= 0 && grant->first_use_ms <= grant->last_use_ms &&
+               grant->last_use_ms <= LIMIT_TIME_MS_MAX;
     is_valid = is_valid && (grant->duration_ms > 0 || grant->deadline_ms > 0);
     is_valid = is_valid && grant_id_is_zero(grant->extends) == (grant->access_started_ms == 0) &&
                grant->access_started_ms <= grant->requested_ms;

@@ -24,7 +24,7 @@ from tests.fault.hostile import (
     grpc_message,
     literal,
 )
-from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message
+from tests.support.harness import WAIT_TIMEOUT_S, Cluster, ClusterAtLevel4, eventually, grpc, message
 from tests.support.request_examples import EXAMPLES
 
 PAUSE_S = 0.4  # Longer than LIMIT_CALLER_CONFIRMATION_MS, and than the short timeout below.
@@ -33,7 +33,7 @@ CANCEL = frame(RST_STREAM, stream=1, payload=(8).to_bytes(4, "big"))
 # Frames of an unknown type, which put the following frame beyond the node's first read.
 PADDING = frame(0xF0, payload=bytes(16000)) * 5
 ONLY_ENDING = """Grants/Deny Grants/Cancel Grants/Complete Grants/Revoke Grants/BulkRevoke Locks/Lock Locks/Offboard
-    Logins/LogOut Enforcement/EndSession Eligibilities/Remove Lifecycle/Confirm""".split()
+    Logins/LogOut Enforcement/EndSession Eligibilities/Remove Lifecycle/Confirm Enforcement/VerifyRevocations""".split()
 
 
 class Call(Raw):
@@ -118,32 +118,84 @@ def test_a_write_that_waits_for_its_share_is_discarded_if_it_is_cancelled_during
         assert {grant.resource for grant in cluster.grants("dev1", "List").grants} == {"b", "c"}
 
 
-def test_the_command_reports_an_unknown_outcome_if_the_retry_of_an_unanswered_unlock_is_refused():
-    class Relay(socketserver.BaseRequestHandler):
-        """Closes the first connection in place of the response to the unlock."""
+def count_calls(node, method):
+    lines = node.http("/metrics")[1].splitlines()
+    return sum(
+        float(line.split()[-1]) for line in lines if f'grpc_method="{method}"' in line and "handled_total" in line
+    )
 
+
+@contextlib.contextmanager
+def relay_to(node, before_forwarding):
+    """Yields the flags for a command to reach the node through a relay. The relay calls `before_forwarding` with the
+    direction of each piece of data, and closes the connection if the result is true."""
+
+    class Relay(socketserver.BaseRequestHandler):
         def handle(self):
-            is_first = not has_received_unlock()
             with socket.create_connection((node.host, node.client_port)) as server, contextlib.suppress(OSError):
                 peers = {server: self.request, self.request: server}
                 while data := (source := select.select(peers, [], [])[0][0]).recv(65536):
-                    if is_first and source is server and has_received_unlock():
+                    if before_forwarding(is_response=source is server):
                         return
                     peers[source].sendall(data)
 
-    def has_received_unlock():
-        lines = node.http("/metrics")[1].splitlines()
-        return any('grpc_method="Unlock"' in line and float(line.split()[-1]) > 0 for line in lines)
-
-    with Cluster(nodes=1) as cluster, socketserver.TCPServer(("127.0.0.1", 0), Relay) as relay:
-        (node,) = cluster.nodes
+    with socketserver.TCPServer(("127.0.0.1", 0), Relay) as relay:
         threading.Thread(target=relay.serve_forever, daemon=True).start()
-        unlock = "unlock", "resource:db/a", "--reason", "reset", "--endpoints", f"localhost:{relay.server_address[1]}"
         try:
-            assert "refused with NOT_FOUND: lock not found" in cluster.output("operator", *unlock, code=4)
-            cluster.lapse("operator", *unlock, code=3)
+            yield "--endpoints", f"localhost:{relay.server_address[1]}"
         finally:
             relay.shutdown()
+
+
+def test_the_command_reports_an_unknown_outcome_if_the_retry_of_an_unanswered_unlock_is_refused():
+    def drop_first_response(is_response):
+        if is_response and not dropped and count_calls(node, "Unlock") > 0:
+            dropped.append(True)
+            return True
+
+    with Cluster(nodes=1) as cluster:
+        (node,), dropped = cluster.nodes, []
+        with relay_to(node, drop_first_response) as flags:
+            unlock = "unlock", "resource:db/a", "--reason", "reset", *flags
+            assert "refused with NOT_FOUND: lock not found" in cluster.output("operator", *unlock, code=4)
+            cluster.lapse("operator", *unlock, code=3)
+
+
+@pytest.mark.parametrize("cluster_class, is_lifted", [(Cluster, False), (ClusterAtLevel4, True)])
+def test_G5_a_delayed_unlock_of_the_command_lifts_no_later_lock(cluster_class, is_lifted):
+    def lock_again_after_the_read(is_response):
+        if not is_response and not has_locked and count_calls(node, "List") > 0:
+            has_locked.append(lock(cluster, "db/a"))
+
+    with cluster_class(nodes=1) as cluster:
+        (node,), has_locked, grant = cluster.nodes, [], cluster.request_active(resource="db/a")
+        lock(cluster, "db/a")
+        with relay_to(node, lock_again_after_the_read) as flags:
+            done = cluster.lapse("operator", "unlock", "resource:db/a", "--reason", "reset", *flags, code=None)
+        assert has_locked and is_allowed(cluster, grant) == is_lifted
+        if is_lifted:
+            with pytest.raises(grpc.RpcError, match="requires feature level 5"):
+                cluster.call("operator", "Locks", "Unlock", name="resource:db/a", revision=1)
+        else:
+            assert done.returncode == 10 and "after you read revision" in done.stderr
+            cluster.lapse("operator", "unlock", "resource:db/a", "--reason", "reset")
+            assert is_allowed(cluster, grant)
+
+
+def test_only_unlocks_accept_a_revision():
+    with Cluster(nodes=1) as cluster:
+        for example in EXAMPLES:
+            service, method = example.method.split("/")
+            if (
+                "." in service
+                or service == "Authentication"
+                or message(service, method).DESCRIPTOR.name != "RemoveRequest"
+            ):
+                continue
+            with pytest.raises(grpc.RpcError) as refusal:
+                cluster.call("operator", service, method, name="resource:db/none", revision=1)
+            is_accepted = example.method in ("Locks/Unlock", "Scim/Enable")
+            assert ("revision applies only" not in refusal.value.details()) == is_accepted, example.method
 
 
 def list_writes():

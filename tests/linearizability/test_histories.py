@@ -52,7 +52,12 @@ def check_histories(deployment, faults, failures, defect=""):
 
 @pytest.mark.parametrize(
     "defect, fault",
-    [("stale-reads", Deployment.isolate), ("no-barrier", Deployment.cut_agent), ("new-ids", Deployment.kill)],
+    [
+        ("stale-reads", Deployment.isolate),
+        ("no-barrier", Deployment.cut_agent),
+        ("new-ids", Deployment.kill),
+        ("blind-unlocks", Deployment.kill),
+    ],
 )
 def test_a_planted_defect_is_rejected(deployment, tmp_path, defect, fault):
     eventually(

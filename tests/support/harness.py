@@ -394,6 +394,7 @@ class Cluster:
     # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster
     # uses half as much CPU time as with the defaults. A file that tests elections uses the fixture `default_timing`.
     timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
+    init_program = LAPSED
 
     def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False, starter=False):
         """Prepares a cluster, which starts when the `with` block is entered.
@@ -447,7 +448,7 @@ class Cluster:
 
     def init(self, node):
         run(
-            LAPSED,
+            self.init_program,
             "init",
             "--cluster",
             self.name,
@@ -700,6 +701,16 @@ class Cluster:
 
 
 # --- generated code ---------------------------------------------------------------------------------------------------
+
+
+class AtLevel4:
+    """A mixin for a cluster that starts at feature level 4, as after an upgrade from 1.0.0-rc.2."""
+
+    init_program = BUILD / "tests/next/lapsed-oldest-level"
+
+
+class ClusterAtLevel4(AtLevel4, Cluster):
+    pass
 
 
 def cached_directory(name, make):

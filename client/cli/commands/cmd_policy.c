@@ -92,7 +92,7 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     if (cli_given(cli, "dry-run") || (what == APPLY_SAME && (expected == 0 || expected == version))) {
         print_result(cli, name, cli_given(cli, "dry-run") ? would[what] : did[what], version);
         if (!cli_given(cli, "dry-run"))
-            *code = outcome_worst(*code, policy_change_await(cli, policy, false));
+            *code = outcome_worst(*code, side_effects_verify(cli, policy_change_await(cli, policy, false), NULL, name));
         return lapse_ok();
     }
     result = send_policy(cli, policy, &change, error);
@@ -101,9 +101,10 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     /* If the new version revokes grants, the response has the revision of that revocation. The policy's version is the
      * preceding revision. */
     print_result(cli, name, did[what], change.revision - (change.barrier.id != 0));
-    if (change.barrier.id != 0)
-        *code = outcome_worst(*code, outcome_of_barrier(cli, change.barrier.id));
-    *code = outcome_worst(*code, policy_change_await(cli, policy, true));
+    const bool has_barrier = change.barrier.id != 0 && side_effects_are_awaited(cli);
+    int own_code = has_barrier ? outcome_of_barrier(cli, change.barrier.id) : CLI_OK;
+    own_code = outcome_worst(own_code, policy_change_await(cli, policy, true));
+    *code = outcome_worst(*code, side_effects_verify(cli, own_code, NULL, name));
     lapse_change_free(&change);
     return result;
 }
@@ -314,7 +315,8 @@ static lapse_result check_last(struct cli *cli, struct lapse_error *error)
 
 static int cmd_policy_remove(struct cli *cli)
 {
-    struct lapse_remove_args args = {cli_text(cli, "request-id"), cli->operands[0], cli_text(cli, "reason")};
+    struct lapse_remove_args args = {
+        .request_id = cli_text(cli, "request-id"), .name = cli->operands[0], .reason = cli_text(cli, "reason")};
     struct lapse_change change;
     struct lapse_error error;
     struct side_effects effects = {0};
@@ -331,7 +333,10 @@ static int cmd_policy_remove(struct cli *cli)
         side_effects_add(&effects, &change);
     }
     json_decref(losses);
-    return lapse_is_ok(result) ? side_effects_await(cli, &effects) : known_name_fail(cli, &cli_policies, &error);
+    if (!lapse_is_ok(result))
+        return known_name_fail(cli, &cli_policies, &error);
+    /* The policy's own grants stay active, but it may have been the last basis of another policy's grants. */
+    return side_effects_verify(cli, side_effects_await(cli, &effects), NULL, NULL);
 }
 
 static int cmd_policy_example(struct cli *cli)
@@ -385,6 +390,7 @@ static const struct cli_flag policy_apply_flags[] = {
         .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log",
     },
     {.name = "dry-run", .kind = CLI_SWITCH, .help = "only show what would change"},
+    CHANGE_UNTIL_FLAG,
     WAIT_FLAG,
     REQUEST_ID_FLAG,
     END,
@@ -407,8 +413,9 @@ const struct cli_command command_policy_apply = {
     .summary = "apply policies",
     .details = "Each policy replaces the policy with the same name, as its next version. All files are validated "
                "before the first is applied. A policy that differs from the current version only in its source is "
-               "skipped. If a policy revokes grants, the command waits for the revocation and has the exit codes of "
-               "`lapse revoke`. If an issuer omits the group of a new deny rule, the policy is applied, and the exit "
+               "skipped. The command waits until the sessions of the policy's revoked grants are terminated, and has "
+               "the exit codes of `lapse revoke`. If an issuer omits the group of a new deny rule, the policy is "
+               "applied, and the exit "
                "code is 9. Requires the operator role. lapse-policy(5) describes the file format.",
     .flags = policy_apply_flags,
     .examples = policy_apply_examples,
@@ -476,6 +483,7 @@ static const struct cli_flag policy_remove_flags[] = {
         .help = "remove the policy even if it is the last one; the built-in rule then lets requesters request any "
                 "access",
     },
+    CHANGE_UNTIL_FLAG,
     REASON_FLAG,
     REQUEST_ID_FLAG,
     END,

@@ -128,12 +128,13 @@ static int cmd_scim_leavers(struct cli *cli)
 static int cmd_scim_enable(struct cli *cli)
 {
     char name[LIMIT_OBJECT_NAME + 1];
-    const struct lapse_remove_args args = {
+    struct lapse_remove_args args = {
         .request_id = cli_text(cli, "request-id"), .name = name, .reason = cli_text(cli, "reason")};
     struct lapse_change done;
     struct lapse_error error;
     (void)snprintf(name, sizeof name, "%s %s", cli->operands[0], cli->operands[1]);
-    if (!lapse_is_ok(lapse_enable(cli->client, &args, cli->timeout_ms, &done, &error)))
+    if (!lapse_is_ok(cli_read_lock_revision(cli, &args.revision, &error)) ||
+        !lapse_is_ok(lapse_enable(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
     return output_change(cli, name, "is enabled", &done);
 }

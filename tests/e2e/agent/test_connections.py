@@ -276,6 +276,21 @@ action = read
 
         self.both(check)
 
+    def test_a_used_up_grant_with_an_open_connection_does_not_prevent_the_next_request(self):
+        rule = {"name": "all", "requesters": ["*"], "resources": ["web/*"], "limits": {"concurrent": 1}}
+        (self.dir / "once.yaml").write_text(json.dumps({"policy": "once", "rules": [rule]}))
+        self.cluster.lapse("operator", "policy", "apply", self.dir / "once.yaml", "--until", "committed")
+        self.addCleanup(self.cluster.lapse, "operator", "policy", "remove", "once", "--last", "--until", "committed")
+        first, path = self.grant("chat", max_uses=1)
+        with harness.refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED):
+            self.grant("chat", max_uses=1)
+        client = self.client(self.nginx_port)
+        self.assertEqual(client.websocket(path), 101)
+        second, _ = self.grant("chat", max_uses=1)
+        self.assertTrue(client.echoes())
+        self.revoke(first), self.revoke(second)
+        self.assertFalse(client.echoes())
+
     def test_a_grant_is_exhausted_when_the_connection_of_its_last_use_is_closed(self):
         grant, path = self.grant("chat", max_uses=1)
         client, g = self.client(self.nginx_port), harness.messages("grant")

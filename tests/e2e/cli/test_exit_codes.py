@@ -7,7 +7,18 @@ import unittest
 
 import pytest
 
-from tests.support.harness import FAKETIME, LONG_LEASES, ROOT, Cluster, eventually, principal
+from tests.support.harness import (
+    FAKETIME,
+    LONG_LEASES,
+    ROOT,
+    AtLevel4,
+    Cluster,
+    ClusterAtLevel4,
+    eventually,
+    grpc,
+    principal,
+    refused,
+)
 from tests.support.json_conventions import find_violations
 from tests.support.point import Point
 from tests.support.rebooting_cluster import RebootingCluster
@@ -16,9 +27,11 @@ ERROR, PENDING, FAILED, NO_MATCH, NOT_ENDED, INCOMPLETE, CONFLICT, BAD_RECORDS =
 REASON = "--reason", "test"
 
 
-class ExitCodes(unittest.TestCase):
+class Commands(unittest.TestCase):
+    cluster_class = Cluster
+
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        self.cluster = self.enterContext(self.cluster_class(nodes=1, settings=LONG_LEASES))
         self.point = self.enterContext(Point(self.cluster, "db", lease_ms=60000, ends="SESSIONS", locations=["host1"]))
 
     def lapse(self, *args, code=0, user="operator"):
@@ -34,6 +47,12 @@ class ExitCodes(unittest.TestCase):
         eventually("the session is recorded", lambda: self.lapse("sessions", "--resource", resource))
         return grant
 
+    def lose_point(self):
+        self.point.deregister(not_ended=True)
+        eventually("the exposure is open", lambda: self.lapse("exposures"))
+
+
+class ExitCodes(Commands):
     def end_grants(self):
         """Returns grants that have ended in different ways, and whose sessions the point has not terminated."""
         grants = [self.open_session(f"db/{name}") for name in ("single", "bulk", "dropped")]
@@ -114,7 +133,36 @@ class ExitCodes(unittest.TestCase):
         for report in ["evidence", grants[0].id], ["report"], ["audit", "who", "db/*"]:
             self.lapse(*report)
 
-    def test_applying_a_policy_again_reports_the_sessions_that_it_has_revoked(self):
+    def test_a_removal_or_logout_fails_if_its_object_is_already_gone(self):
+        for command in [
+            ("account", "move", "corp", "newcorp"),
+            ("account", "remove", "corp", "dev1"),
+            ("campaign", "close", "review"),
+            ("issuer", "release-name", "user:dev3"),
+            ("issuer", "remove", "corp", "--accounts"),
+            ("lifecycle", "confirm", "roles"),
+            ("logout", "--issuer", "corp"),
+            ("logout", "user:dev1"),
+            ("policy", "remove", "db"),
+            ("scim", "remove", "corp"),
+        ]:
+            self.lapse(*command, code=ERROR)
+
+    def test_every_form_of_revoke_prints_one_object_with_the_same_members(self):
+        for flags in [], ["--progress"], ["--until", "committed"]:
+            grant, _ = (self.cluster.request_active(resource=resource) for resource in ("db/single", "db/bulk"))
+            for selection, code in ([grant.id], 0), (["--resource", "db/bulk"], 0), (["--ticket", "none"], NO_MATCH):
+                (result,) = self.lapse("revoke", *selection, *flags, code=code)
+                self.assertEqual(set(result), {"epoch", "revision", "time_ms", "barrier", "request_id", "remaining"})
+                self.assertEqual(result["revision"], result["barrier"]["id"])
+
+
+class Changes(Commands):
+    """The tests of changes that apply to both feature levels. Only the subclasses run them."""
+
+    __test__ = False
+
+    def test_G5_applying_a_policy_again_reports_the_sessions_that_it_has_revoked(self):
         def write_policy(resource):
             rule = {"name": "all", "requesters": ["*"], "resources": [resource]}
             path.write_text(json.dumps({"policy": "db", "on_change": "end", "rules": [rule]}))
@@ -178,7 +226,8 @@ class ExitCodes(unittest.TestCase):
             self.lapse(*command, code=NOT_ENDED)
             self.lapse(*command, code=code or NOT_ENDED)
             for other in unrelated:
-                self.lapse(*other)
+                self.lapse(*other, code=0 if "roles" in other else self.unrelated_code)
+                self.lapse(*other, "--until", "committed")
             self.lapse("exposures", "resolve", "--point", "edge", *REASON)
             self.lapse(*command, code=code)
 
@@ -188,10 +237,6 @@ class ExitCodes(unittest.TestCase):
 
     def roles_command(self, *users):
         return self.apply_command("roles", roles=[{"member": principal(user), "roles": ["auditor"]} for user in users])
-
-    def lose_point(self):
-        self.point.deregister(not_ended=True)
-        eventually("the exposure is open", lambda: self.lapse("exposures"))
 
     def check_hold_and_confirmation(self, apply, hold):
         for user in "dev1", "dev2":
@@ -215,7 +260,7 @@ class ExitCodes(unittest.TestCase):
     @pytest.mark.no_sanitizer
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_a_repeated_change_reports_an_exposure_that_has_outlived_its_barrier(self):
-        self.cluster = self.enterContext(RebootingCluster(nodes=1, settings=LONG_LEASES))
+        self.cluster = self.enterContext(self.rebooting_class(nodes=1, settings=LONG_LEASES))
         self.lapse(*self.policy_command("db/*"))
         with Point(self.cluster, "db", lease_ms=60000, ends="SESSIONS", locations=["host1"]) as self.point:
             _, last = self.open_session("db/old"), self.open_session("db/new")
@@ -234,6 +279,23 @@ class ExitCodes(unittest.TestCase):
         for command in commands:
             self.lapse(*command)
 
+
+class ChangesAtLevel4(Changes):
+    __test__ = True
+    cluster_class, unrelated_code = ClusterAtLevel4, 0
+
+    class rebooting_class(AtLevel4, RebootingCluster):
+        pass
+
+    def test_a_change_opens_no_barrier_until_the_level_is_raised(self):
+        with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "requires feature level 5"):
+            self.cluster.call("operator", "Enforcement", "VerifyRevocations")
+        for n_verifications in 0, 1:
+            self.lapse(*self.roles_command("dev1"))
+            events = self.lapse("audit", "query", "--type", "VERIFICATION_STARTED")
+            self.assertEqual(len(events), n_verifications)
+            self.lapse("cluster", "upgrade")
+
     def test_a_reason_that_imitates_the_cluster_does_not_fail_an_unrelated_change(self):
         self.lapse(*self.policy_command("db/*", eligibility="required"))
         put = "eligibility", "put", "dev1", "--member", principal("dev1"), "--resource", "db/*", "--expires", "+1d"
@@ -244,28 +306,73 @@ class ExitCodes(unittest.TestCase):
             self.lapse("revoke", *selection, "--reason", "dev1 is no longer in the office", user=user, code=NOT_ENDED)
             self.lapse(*put, *REASON)
 
-    def test_a_removal_or_logout_fails_if_its_object_is_already_gone(self):
-        for command in [
-            ("account", "move", "corp", "newcorp"),
-            ("account", "remove", "corp", "dev1"),
-            ("campaign", "close", "review"),
-            ("issuer", "release-name", "user:dev3"),
-            ("issuer", "remove", "corp", "--accounts"),
-            ("lifecycle", "confirm", "roles"),
-            ("logout", "--issuer", "corp"),
-            ("logout", "user:dev1"),
-            ("policy", "remove", "db"),
-            ("scim", "remove", "corp"),
-        ]:
-            self.lapse(*command, code=ERROR)
 
-    def test_every_form_of_revoke_prints_one_object_with_the_same_members(self):
-        for flags in [], ["--progress"], ["--until", "committed"]:
-            grant, _ = (self.cluster.request_active(resource=resource) for resource in ("db/single", "db/bulk"))
-            for selection, code in ([grant.id], 0), (["--resource", "db/bulk"], 0), (["--ticket", "none"], NO_MATCH):
-                (result,) = self.lapse("revoke", *selection, *flags, code=code)
-                self.assertEqual(set(result), {"epoch", "revision", "time_ms", "barrier", "request_id", "remaining"})
-                self.assertEqual(result["revision"], result["barrier"]["id"])
+class ChangesAtLevel5(Changes):
+    __test__ = True
+    rebooting_class, unrelated_code = RebootingCluster, NOT_ENDED
+
+    def put_command(self, resource):
+        flags = "--member", principal("dev1"), "--resource", resource, "--expires", "+1d"
+        return "eligibility", "put", "dev1", *flags, *REASON
+
+    def test_G5_a_change_fails_while_a_grant_that_another_command_has_revoked_has_a_session(self):
+        def set_roles(user):
+            return "cluster", "roles", "set", principal(user), "auditor"
+
+        def apply_policy(name):
+            rule = {"name": "all", "requesters": ["*"], "resources": [f"{name}/*"]}
+            return "policy", "apply", self.apply_command(name, policy=name, rules=[rule])[1]
+
+        self.lapse(*apply_policy("db")), self.lapse(*apply_policy("web")), self.lapse(*self.put_command("db/*"))
+        grant, _ = self.open_session("db/orders"), self.open_session("db/bystander")
+        session = self.point.fail(grant, "the process does not exit")
+        eventually("the exposure is committed", self.point.is_reported)
+        in_scope = [apply_policy("db"), self.put_command("db/*"), self.roles_command("dev2")]
+        for command in in_scope:
+            self.lapse(*command)  # The grant is still active.
+        self.lapse("revoke", "--resource", "db/orders", "--until", "committed")
+        for command in *in_scope, set_roles("dev1"):
+            self.assertIn("--until committed", self.cluster.output("operator", *command, code=FAILED))
+            self.lapse(*command, "--until", "committed")
+        self.lapse(*set_roles("dev2")), self.lapse(*apply_policy("web"))
+        self.lapse("eligibility", "remove", "dev1", code=FAILED)
+        self.lapse("policy", "remove", "web", code=FAILED)
+        self.point.terminate(session)
+        eventually("the exposure is resolved", lambda: not self.lapse("exposures"))
+        self.assertEqual(self.cluster.output("operator", *apply_policy("db")).count("\n"), 1)
+
+    def test_G5_a_change_waits_for_a_point_that_has_not_confirmed_an_earlier_revocation(self):
+        grant = self.open_session("db/orders")
+        self.point.enforces = False
+        self.lapse("revoke", grant.id, "--until", "committed")
+        self.lapse(*self.roles_command("dev2"), "--timeout", "1s", code=PENDING)
+        self.point.enforces = True
+        self.point.acknowledge()
+        self.lapse(*self.roles_command("dev2"))
+
+    def test_G5_applying_pruned_policies_again_reports_their_hold(self):
+        rule = {"name": "all", "requesters": ["*"], "resources": ["db/*"]}
+        strict = self.apply_command("db", policy="db", priority=1, rules=[rule | {"eligibility": "required"}])
+        self.lapse(*strict)
+        for user in "dev1", "dev2":
+            flags = "--member", principal(user), "--resource", "db/*", "--expires", "+1d"
+            self.lapse("eligibility", "put", user, *flags, *REASON)
+            request = dict(subject=principal(user), resource="db/orders", actions=["read"], justification="work")
+            grant = self.cluster.grants(user, "Request", duration_ms=3600000, **request).grant
+            self.cluster.grants("oncall", "Approve", grant_id=grant.id)
+        self.lapse(*self.apply_command("legacy", policy="legacy", rules=[rule]))
+        for user in "dev1", "dev2":
+            self.lapse("eligibility", "remove", user)
+        self.lapse("lifecycle", "set", "--movers", 1)
+        for _ in range(2):
+            self.lapse(*strict, "--prune", code=INCOMPLETE)
+
+    def test_only_the_revoking_run_reports_a_check_only_point(self):
+        with Point(self.cluster, "check-only", lease_ms=60000, ends="NOTHING"):
+            self.cluster.request_active(resource="db/orders")
+            self.lapse(*self.roles_command("dev1"), code=NOT_ENDED)
+            self.lapse(*self.roles_command("dev1"))
+        self.lapse(*self.roles_command("dev1"))
 
 
 def test_backup_units_do_not_retry_after_a_conflict_or_damaged_records():

@@ -109,7 +109,7 @@ func (h *history) send(ctx context.Context, node *grpc.ClientConn, in input, wai
 		lock := &v1.Lock{Kind: in.lock, Target: target, Reason: "test"}
 		return locks.Lock(ctx, &v1.LockRequest{RequestId: id, Lock: lock, Wait: wait})
 	case opUnlock:
-		return locks.Unlock(ctx, &v1.RemoveRequest{RequestId: id, Name: lockName, Reason: "test"})
+		return locks.Unlock(ctx, &v1.RemoveRequest{RequestId: id, Name: lockName, Reason: "test", Revision: in.seen})
 	case opGet:
 		return grants.Get(ctx, &v1.GetRequest{GrantId: grantID})
 	case opList:
@@ -165,6 +165,8 @@ func (c cluster) attempt(h *history, in input, wait v1.WaitLevel) (output, v1.Wa
 		ctx = metadata.AppendToOutgoingContext(ctx, "lapse-stale", "1")
 	case "no-barrier":
 		sentWait = v1.WaitLevel_COMMITTED
+	case "blind-unlocks": // An unlock then behaves like one that is applied late.
+		in.seen = 0
 	case "new-ids":
 		in.id = requestSet(rand.Uint64())
 	}

@@ -81,6 +81,22 @@ func (h *history) record(in input, out output, begin, end time.Duration, note st
 		porcupine.Operation{Input: in, Output: out, Call: int64(begin), Return: int64(end), Metadata: note})
 }
 
+// pickRevision returns the revision of the latest response, or sometimes an earlier one, as a delayed unlock has.
+func (h *history) pickRevision() uint64 {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	revision, operations := uint64(1), h.operations
+	if oneIn(4) {
+		operations = operations[:len(operations)*3/4]
+	}
+	for _, op := range operations {
+		if out := op.Output.(output); out.revision > revision {
+			revision = out.revision
+		}
+	}
+	return revision
+}
+
 // recordExpiries adds the operations that no client has called. Call it once, after the last response.
 func (h *history) recordExpiries() {
 	for number, g := range h.knownGrants() {

@@ -23,7 +23,7 @@ var (
 	sockets   = flag.String("agents", "", "the agents' Unix sockets, separated by commas")
 	pki       = flag.String("pki", "", "the directory with the users' certificates")
 	failures  = flag.String("failures", ".", "the directory for the visualizations of failed histories")
-	defect    = flag.String("defect", "", "a planted defect: stale-reads, no-barrier or new-ids")
+	defect    = flag.String("defect", "", "a planted defect: stale-reads, no-barrier, blind-unlocks or new-ids")
 )
 
 func exitOnError(err error) {

@@ -65,8 +65,9 @@ type input struct {
 	grant     int        // The grant to create, change or read.
 	extends   int
 	lock      v1.LockKind
-	isCounted bool // The new grant has a use limit.
-	isShort   bool // The new grant expires during the history.
+	seen      uint64 // The revision that an unlock names, which is that of an earlier response.
+	isCounted bool   // The new grant has a use limit.
+	isShort   bool   // The new grant expires during the history.
 }
 
 type grantView struct {
@@ -95,7 +96,9 @@ type grant struct {
 type state struct {
 	grants                      [maxGrants + 1]grant
 	lockedBy                    [v1.LockKind_LOCK_RESOURCE + 1]requestSet
-	revision                    uint64 // The highest revision in a response.
+	lastLock                    [v1.LockKind_LOCK_RESOURCE + 1]uint64 // The latest lock has this revision, or a later one.
+	isLastLockExact             [v1.LockKind_LOCK_RESOURCE + 1]bool   // The latest lock has exactly that revision.
+	revision                    uint64                                // The highest revision in a response.
 	applied, received, enforced requestSet
 }
 
@@ -140,8 +143,14 @@ func (s *state) revoke(id requestSet, series int) {
 	}
 }
 
+// isUnlockLate returns whether the latest lock is newer than the revision that the unlock names. If the lock's call was
+// not answered, its revision is unknown, and either response of the unlock may be right.
+func (s *state) isUnlockLate(in input, out output) bool {
+	return s.lastLock[in.lock] > in.seen || !s.isLastLockExact[in.lock] && out.code == codes.FailedPrecondition
+}
+
 // apply executes a write that has not succeeded before, and returns its status.
-func (s *state) apply(in input) codes.Code {
+func (s *state) apply(in input, out output) codes.Code {
 	g := &s.grants[in.grant]
 	switch {
 	case requiredState[in.op] != 0 && g.state != requiredState[in.op],
@@ -150,6 +159,8 @@ func (s *state) apply(in input) codes.Code {
 		return codes.FailedPrecondition
 	case in.op == opUnlock && s.lockedBy[in.lock] == 0:
 		return codes.NotFound
+	case in.op == opUnlock && s.isUnlockLate(in, out):
+		return codes.FailedPrecondition
 	}
 	switch in.op {
 	case opRequest:
@@ -170,6 +181,10 @@ func (s *state) apply(in input) codes.Code {
 		s.revoke(in.id, 0)
 	case opLock:
 		s.lockedBy[in.lock] |= in.id
+		s.lastLock[in.lock], s.isLastLockExact[in.lock] = s.revision+1, false
+		if out.code == codes.OK {
+			s.lastLock[in.lock], s.isLastLockExact[in.lock] = out.revision, true
+		}
 	case opUnlock:
 		s.lockedBy[in.lock] = 0
 	}
@@ -222,7 +237,7 @@ func (s *state) step(in input, out output, deadlinesMs *deadlines) bool {
 	if s.applied&in.id != 0 {
 		return out.code == codes.Unknown || out.code == codes.OK && !out.isFirst
 	}
-	code := s.apply(in)
+	code := s.apply(in, out)
 	return out.code == codes.Unknown || out.code == code && (code != codes.OK || isCurrent && !out.isReplayed)
 }
 

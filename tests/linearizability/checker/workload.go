@@ -113,6 +113,8 @@ func (w *workload) pickWrite() input {
 		in.isShort = !in.isCounted && oneIn(3)
 	} else if in.op == opExtend {
 		in.grant, in.extends = int(w.lastGrant.Add(1)), in.grant
+	} else if in.op == opUnlock {
+		in.seen = w.pickRevision()
 	}
 	return in
 }

@@ -424,6 +424,8 @@ static void generate_unlock(struct random_commands *world, struct command *comma
     static char name[LOCK_NAME_SIZE];
     command->principal = slice_str("user:ops");
     command->unlock.reason = slice_str("over");
+    if (random_chance(world, 30))
+        command->unlock.revision = random_pick(world, (uint32_t)store_revision(world->store) + 2);
     if (random_chance(world, 70))
         command->unlock.name = lock_name(LOCK_SUBJECT, random_person(world), name);
     else if (random_chance(world, 60))
@@ -694,6 +696,14 @@ static void fill_command(struct random_commands *world, struct command *command)
     case COMMAND_RESOLVE_EXPOSURE:
         attest_exposure(world, command);
         break;
+    case COMMAND_RECORD_SETTLED_REVISION:
+        command->record_settled_revision.revision = store_revision(world->store) - random_pick(world, 2);
+        break;
+    case COMMAND_VERIFY_REVOCATIONS:
+        command->principal = random_caller(world);
+        if (random_chance(world, 50))
+            command->verify_revocations.requester = random_person(world);
+        break;
     case COMMAND_RECORD_CLOCK_OFFSET:
         command->record_clock_offset.ahead_ms = random_pick(world, 5000);
         break;
@@ -749,6 +759,8 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_REGISTER_POINT, 10},
         {COMMAND_ACTIVATE_POINT, 15},
         {COMMAND_RECORD_RECEIPTS, 40},
+        {COMMAND_RECORD_SETTLED_REVISION, 10},
+        {COMMAND_VERIFY_REVOCATIONS, 10},
         {COMMAND_DEREGISTER_POINT, 10},
         {COMMAND_REPORT_EXPOSURES, 30},
         {COMMAND_RESOLVE_EXPOSURE, 15},
@@ -819,7 +831,8 @@ static bool takes_a_key(enum command_type type)
            type != COMMAND_SET_WEBHOOK_CURSOR && type != COMMAND_REPORT_SESSION_START &&
            type != COMMAND_REPORT_SESSION_END && type != COMMAND_REGISTER_POINT && type != COMMAND_BEGIN_EPOCH &&
            type != COMMAND_MARK_TIME_UNVERIFIED && type != COMMAND_ALLOW_DISTANT_NODES &&
-           type != COMMAND_REPORT_EXPOSURES && type != COMMAND_RECORD_CLOCK_OFFSET && type != COMMAND_RECORD_REPORTS;
+           type != COMMAND_REPORT_EXPOSURES && type != COMMAND_RECORD_CLOCK_OFFSET && type != COMMAND_RECORD_REPORTS &&
+           type != COMMAND_RECORD_SETTLED_REVISION;
 }
 
 /* --- public functions --------------------------------------------------------------------------------------------- */

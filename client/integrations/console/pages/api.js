@@ -137,8 +137,11 @@ export async function call(method, message = {}, { signal } = {}) {
 
 const undecided = new Map(); // Maps each write with an unknown outcome to its request ID.
 
-/** Calls a method that writes. The write is applied at most once, even if the user retries it after an unknown outcome. */
-export async function change(method, message) {
+/**
+ * Calls a method that writes. The write is applied at most once, even if the user retries it after an unknown outcome.
+ * `conditions` has further fields of the request, which may differ in such a retry.
+ */
+export async function change(method, message, conditions = {}) {
   const what = JSON.stringify([method, message]),
     request_id = undecided.get(what) ?? crypto.randomUUID();
   if (outage.get()) await pause(RECOVERY_MS);
@@ -151,7 +154,7 @@ export async function change(method, message) {
   const untilMs = performance.now() + CHANGE_MS;
   for (;;) {
     try {
-      return await attempt(method, { request_id, ...message }, { timeoutMs: ATTEMPT_MS });
+      return await attempt(method, { request_id, ...message, ...conditions }, { timeoutMs: ATTEMPT_MS });
     } catch (error) {
       const mayRetry = !outage.get() && performance.now() < untilMs;
       if (WITHOUT_OUTCOME.has(error.code) && !mayRetry) {

@@ -1,7 +1,7 @@
 // Locks and offboarding.
 
 import { html, useState } from './preact.js';
-import { change } from './api.js';
+import { call, change } from './api.js';
 import { useQuery } from './data.js';
 import { Preview, useTarget } from './preview.js';
 import { go } from './route.js';
@@ -10,6 +10,7 @@ import { moment } from './time.js';
 import { Button, Choice, Dialog, Failure, Field, Loading, notify, useAction, useFirst, useStableSlots } from './ui.js';
 
 const HOUR = 3600_000;
+const LEVEL_OF_UNLOCK_REVISION = 5;
 const TIMES = [
   [0, 'Lifted'],
   [HOUR, 'In 1 h'],
@@ -109,7 +110,10 @@ function LockRow({ lock, isOver }) {
 function Lift({ lock, onClose }) {
   const [reason, setReason] = useState('');
   const { run, busy, error } = useAction(async () => {
-    await change('Locks/Unlock', { name: lock.name, reason });
+    // With the revision, a delayed request cannot lift a newer lock.
+    const { revision } = await call('Locks/List', { page_size: 1 });
+    const { level } = await call('Cluster/Status');
+    await change('Locks/Unlock', { name: lock.name, reason }, level >= LEVEL_OF_UNLOCK_REVISION ? { revision } : {});
     notify('Lifted');
     onClose();
   });

@@ -142,6 +142,56 @@ Test(person_locks, lifting_an_offboarding_unlocks_all_names)
     points_finish(store);
 }
 
+static struct command unlock_as_of(const char *name, uint64_t revision)
+{
+    struct command command = by_operator(COMMAND_UNLOCK, name);
+    command.unlock.revision = revision;
+    return command;
+}
+
+Test(person_locks, G5_an_unlock_with_a_revision_lifts_no_later_lock_on_any_name)
+{
+    struct store *store = store_with_person();
+    fixture_must(store, lock_subject(FIRST), T0);
+    uint64_t seen = store_revision(store);
+    fixture_must(store, lock_subject(FIRST), T0);
+    expect_refused(store, unlock_as_of("subject:" FIRST, seen), LAPSE_FAILED_PRECONDITION, "after you read");
+    expect_refused(store, unlock_as_of("subject:" FIRST, store_revision(store) + 1), LAPSE_INVALID_ARGUMENT, "ahead");
+
+    /* A lock does not replace an offboarding, but gives it a new revision. */
+    fixture_must(store, offboard_command(FIRST), T0);
+    seen = store_revision(store);
+    fixture_must(store, lock_subject(SECOND), T0);
+    store = tasks_restored(store);
+    expect_refused(store, unlock_as_of("subject:" FIRST, seen), LAPSE_FAILED_PRECONDITION, "after you read");
+    expect_locked(store, FIRST, true);
+
+    /* A retry has read a later revision. */
+    struct command unlock = unlock_as_of("subject:" FIRST, store_revision(store));
+    unlock.key.bytes[0] = 1;
+    fixture_must(store, unlock, T0);
+    expect_locked(store, SECOND, false);
+    fixture_must(store, lock_subject(FIRST), T0);
+    unlock.unlock.revision = store_revision(store);
+    expect(fixture_apply(store, unlock, T0).repeated);
+    expect_locked(store, FIRST, true);
+    points_finish(store);
+}
+
+Test(person_locks, G5_enabling_with_a_revision_does_not_undo_a_later_deactivation)
+{
+    struct store *store = store_with_person();
+    struct command enable = by_operator(COMMAND_ENABLE_ACCOUNT, "corp " FIRST);
+    enable.enable_account.revision = store_revision(store);
+    fixture_must(store, scim_disable(store, FIRST), T0);
+    expect_refused(store, enable, LAPSE_FAILED_PRECONDITION, "after you read");
+    expect_locked(store, FIRST, true);
+    enable.enable_account.revision = store_revision(store);
+    fixture_must(store, enable, T0);
+    expect_locked(store, FIRST, false);
+    points_finish(store);
+}
+
 Test(person_locks, G5_a_disabled_person_is_denied_at_guards_until_they_are_enabled)
 {
     struct store *store = store_with_person();

@@ -312,7 +312,9 @@ Test(store_responsible, a_token_at_a_gateway_carries_the_person_and_the_claims_o
     struct command token = fixture_about(COMMAND_SET_TOKEN, 1, AGENT),
                    by_gateway = agent_request(2, "user:ep", 0, "mcp/x", "");
     agent_logs_in(store, 50, P0, "ref=main");
-    fixture_must(store, agent_request(1, AGENT, 50, "mcp/y", ""), T0);
+    struct command connect = agent_request(1, AGENT, 50, "mcp/y", "");
+    connect.request.terms.actions[0] = S("connect");
+    fixture_must(store, connect, T0);
     token.set_token.token_sha256 = by_gateway.request.presented_token = key(99);
     by_gateway.request.terms.requested_via = S("user:ep");
     fixture_must(store, token, T0);

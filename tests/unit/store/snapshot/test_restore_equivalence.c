@@ -88,7 +88,7 @@ static bool is_a_callers(enum command_type type)
 {
     return type != COMMAND_ADVANCE && type != COMMAND_RECORD_RECEIPTS && type != COMMAND_DEREGISTER_POINT &&
            type != COMMAND_SET_WEBHOOK_CURSOR && type != COMMAND_ALLOW_DISTANT_NODES &&
-           type != COMMAND_RECORD_CLOCK_OFFSET;
+           type != COMMAND_RECORD_CLOCK_OFFSET && type != COMMAND_RECORD_SETTLED_REVISION;
 }
 
 /* Predicts the effect of a command before it is applied. The prediction must not change the store. */
@@ -378,11 +378,20 @@ static void restore_each_object_malformed(struct store *store, uint32_t rejected
     object_table_thaw(held, n_held);
 }
 
+/* Returns a kind whose objects are decoded and of which no object was rejected yet, or OBJECT_KINDS. */
+static enum object_kind find_untested_kind(const uint32_t rejected[OBJECT_KINDS])
+{
+    enum object_kind kind = OBJECT_POLICY;
+    while (kind < OBJECT_KINDS && (!is_decoded(kind) || rejected[kind] > 0))
+        kind++;
+    return kind;
+}
+
 /* The validation of one object must not decode another that has not been validated yet, because that would abort. */
 Test(restore_equivalence, a_snapshot_with_a_malformed_object_is_rejected)
 {
     uint32_t rejected[OBJECT_KINDS] = {0};
-    for (uint64_t seed = 1; seed <= 30; seed++) {
+    for (uint64_t seed = 1; seed <= 30 || (seed <= 300 && find_untested_kind(rejected) != OBJECT_KINDS); seed++) {
         struct random_commands commands;
         struct store *store = new_store();
         random_commands_init(&commands, seed);
@@ -399,6 +408,5 @@ Test(restore_equivalence, a_snapshot_with_a_malformed_object_is_rejected)
         restore_each_object_malformed(store, rejected);
         random_commands_free(&commands);
     }
-    for (enum object_kind kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
-        expect(!is_decoded(kind) || rejected[kind] > 0, "no seed has created an object of kind %d", kind);
+    expect_eq(find_untested_kind(rejected), OBJECT_KINDS, "no seed has created an object of this kind");
 }
