@@ -23,6 +23,7 @@ package_previous_release() {
   local new=$previous-packages.new
   unpack_previous_release
   [ ! -d "$previous-packages" ] || return 0
+  install_missing libhiredis-dev libmariadb-dev # Only the previous release needs these libraries.
   rm -rf "$new"
   mkdir -p "$new/source"
   git -C "$root" archive "$previous_commit" | tar -C "$new/source" -x
