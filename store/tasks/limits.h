@@ -19,7 +19,10 @@
  * readable for that time. */
 #define LIMIT_TASK_RETENTION_MS (3600 * 1000LL)
 /* Interval at which the store checks whether it can remove an ended task that it retains only because an exposure
- * refers to it. */
+ * refers to it, or may come to do so. */
 #define LIMIT_PINNED_TASK_MS (600LL * 1000)
+/* Maximum number of an ended task's grants that the store compares with the settled revision. A task with more stored
+ * grants is kept until they are removed. */
+#define LIMIT_TASK_SETTLED_SCAN 64u
 
 #endif

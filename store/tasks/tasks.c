@@ -17,6 +17,7 @@
 #include "store/lookup/grant_state.h"
 #include "store/lookup/object_orders.h"
 #include "store/memory/pair.h"
+#include "store/state/availability.h"
 #include "store/tasks/limits.h"
 
 #define ID_LEN (GRANT_ID_TEXT_SIZE - 1)
@@ -459,6 +460,25 @@ struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_r
 
 /* --- The object modules ------------------------------------------------------------------------------------------- */
 
+struct unsettled_search {
+    const struct store *store;
+    uint32_t n_examined;
+};
+
+static bool skip_if_settled(void *arg, uint32_t slot)
+{
+    struct unsettled_search *search = arg;
+    return ++search->n_examined <= LIMIT_TASK_SETTLED_SCAN &&
+           !is_revision_unsettled(search->store, u48_get(store_record(search->store, slot)->revision));
+}
+
+/* Returns true if a registered instance may not have confirmed the end of one of the task's grants. */
+static bool may_have_unsettled_grants(const struct store *store, struct grant_id id)
+{
+    return is_revision_unsettled(store, store->revision) &&
+           !key_index_visit(&store->key_index, task_key(id), skip_if_settled, &(struct unsettled_search){store});
+}
+
 void tasks_clean_up(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;
@@ -472,7 +492,8 @@ void tasks_clean_up(struct apply *apply, const struct object *object)
     } else if (apply->now_ms < retained_until(&task)) {
         objects_write(store, &(struct object){OBJECT_TASK, object->name, object->value, retained_until(&task)});
     } else if (exposure_index_pins(&store->exposures, task.id) ||
-               (store->exposures.windows.n > 0 && key_index_has_task(&store->key_index, task.id))) {
+               (store->exposures.windows.n > 0 && key_index_has_task(&store->key_index, task.id)) ||
+               may_have_unsettled_grants(store, task.id)) {
         /* An exposure concerns, or may concern, a grant of the task, and selectors can name the task's people. */
         objects_write(store,
                       &(struct object){OBJECT_TASK, object->name, object->value, apply->now_ms + LIMIT_PINNED_TASK_MS});

@@ -700,6 +700,38 @@ Test(point_stream, an_idle_point_costs_the_core_nothing_and_gets_its_marks_in_po
     expect(f.n_woken == 1 && f.n_told_when_woken == 2);
 }
 
+/* Sends a ping every second. Each ping confirms a new revision, which the previous pong has delivered. */
+static void ping_idly(int n_seconds)
+{
+    for (int i = 0; i < n_seconds; i++) {
+        const uint64_t confirmed = first_subscription()->sent_revision;
+        (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a");
+        f.now_ms += 1000;
+        fixture_tick();
+        fixture_run();
+        ping_confirming(1, confirmed);
+    }
+}
+
+Test(point_stream, E3_the_confirmation_of_an_idle_point_is_forwarded_once_a_minute)
+{
+    register_and_admit();
+    f.renewal = (struct lease_renewal){3000, 5};
+    for (uint32_t minute = 0; minute < 2; minute++) {
+        ping_idly(59);
+        expect_eq(f.n_told, minute);
+        ping_idly(1);
+        expect(f.n_told == minute + 1 && f.n_woken == minute + 1 && f.told[minute].type == POINT_ACK);
+        expect(f.told[minute].enforced == newest() - 1 && f.told[minute].received == newest() - 1);
+    }
+    f.is_busy = true;
+    ping_idly(60);
+    expect(!f.ended && f.n_told == 3, "an overloaded core does not interrupt an idle point");
+    f.is_busy = false;
+    ping_idly(60);
+    expect(f.n_told == 4 && f.told[3].enforced == newest() - 1);
+}
+
 Test(point_stream, G5_a_ping_confirms_nothing_that_was_not_sent)
 {
     register_and_admit();

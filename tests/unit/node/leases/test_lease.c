@@ -8,6 +8,7 @@
 #include "proto/command/levels.h"
 #include "store/exposures.h"
 #include "store/limits.h"
+#include "store/state/availability.h"
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -1196,4 +1197,90 @@ Test(lease, no_lease_is_ever_valid_when_its_expiry_is_declared)
     uint64_t seeds = getenv("LAPSE_FEW") == NULL ? 150 : 50;
     for (uint64_t seed = 1; seed <= seeds; seed++)
         run_chaos(seed);
+}
+
+/* --- The settled revision ----------------------------------------------------------------------------------------- */
+
+/* Ends a grant without a barrier, so that no point has to confirm it. Returns the revision of its end. */
+static uint64_t complete_grant(struct world *world)
+{
+    const uint64_t number = ++world->n_grants;
+    const struct command commands[] = {fixture_request(number), fixture_about(COMMAND_APPROVE, number, "user:app1"),
+                                       fixture_about(COMMAND_COMPLETE, number, "user:req1")};
+    for (size_t i = 0; i < ARRAY_LEN(commands); i++)
+        world_commit(world, &commands[i]);
+    world_run(world, 1);
+    return store_revision(world_leader(world)->store);
+}
+
+static uint64_t read_settled(struct world *world)
+{
+    return cluster_revision_read(world_leader(world)->store, CLUSTER_SETTLED);
+}
+
+Test(lease, E3_the_leader_settles_the_lowest_enforced_revision_and_only_for_a_blocked_grant)
+{
+    struct world *world = world_new(1, LEASE_BROKEN_NOTHING);
+    (void)world_point(world, 1);
+    struct world_point *slow = world_point(world, 2);
+    slow->busy = true;
+    const uint64_t ended = complete_grant(world);
+    world_run(world, SETTLE_CHECK_US / MS + 3000);
+    expect_eq(world->proposals, 0, "a revision that is only received does not count");
+    (void)complete_grant(world);
+    world->refuse = true;
+    slow->enforced = ended;
+    lease_node_ack(world->nodes[2].node, slow->stream, slow->received, ended);
+    world_run(world, 2000);
+    expect(world->proposals > 0 && read_settled(world) == 0);
+    world->refuse = false;
+    world_run(world, 2000);
+    expect_eq(read_settled(world), ended, "a lost proposal is repeated");
+    slow->busy = false;
+    world->proposals = 0;
+    (void)complete_grant(world);
+    world_run(world, SETTLE_CHECK_US / MS + 3000);
+    expect_eq(world->proposals, 0, "the oldest grant is settled");
+    world_free(world);
+}
+
+Test(lease, E3_a_new_leader_settles_nothing_for_a_lost_point_until_its_deregistration)
+{
+    struct world *world = world_new(1, LEASE_BROKEN_NOTHING);
+    (void)world_point(world, 1);
+    world_disconnect(world, world_point(world, 2));
+    const uint64_t ended = complete_grant(world);
+    world_restart(world, 2);
+    world_elect(world, 1);
+    world_run(world, LIMIT_POINT_ABSENT_MS - 2000);
+    expect(store_points(world_leader(world)->store) == 2 && read_settled(world) == 0);
+    world_run(world, 5000);
+    expect(store_points(world_leader(world)->store) == 1 && read_settled(world) >= ended);
+    world_free(world);
+}
+
+Test(lease, E3_an_instance_that_has_not_reported_holds_only_the_grants_that_end_after_its_registration)
+{
+    struct world *world = world_new(1, LEASE_BROKEN_NOTHING);
+    const struct command starting = fixture_register("starting", 7, "db/prod/*");
+    (void)world_point(world, 1);
+    const uint64_t ended = complete_grant(world);
+    world_commit(world, &starting);
+    (void)complete_grant(world);
+    world_elect(world, 1);
+    world_run(world, 3000);
+    expect_eq(read_settled(world), ended + 1);
+    world_free(world);
+}
+
+Test(lease, E3_the_leader_proposes_no_settled_revision_at_level_4)
+{
+    fixture_use_level(LEVEL_FOURTH);
+    struct world *world = world_new(1, LEASE_BROKEN_NOTHING);
+    (void)world_point(world, 1);
+    (void)complete_grant(world);
+    world_elect(world, 1);
+    world_run(world, 3000);
+    expect_eq(world->proposals, 0);
+    world_free(world);
 }

@@ -372,7 +372,7 @@ Test(store_barriers, a_completed_barrier_is_dropped_after_its_retention)
     store_free(store);
 }
 
-Test(store_barriers, an_open_barrier_outlives_its_grant)
+TestAtBothLevels(store_barriers, an_open_barrier_outlives_its_grant)
 {
     const struct store_options options = {.ended_retention_ms = 1000};
     struct store *store = fixture_store(&options);
@@ -380,6 +380,7 @@ Test(store_barriers, an_open_barrier_outlives_its_grant)
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     points_activate(store, 1);
     uint64_t id = points_revoke(store, 1);
+    points_settle(store, id); /* The leader has received the confirmation, but has not committed the receipt. */
     while (store_next_due_ms(store) <= T0 + 5000)
         fixture_must(store, fixture_advance(10), store_next_due_ms(store));
     expect_eq((int)fixture_state(store, 1), 0);

@@ -36,6 +36,12 @@ static void outlast_retention(struct store *store, int64_t duration_ms)
     advance_by(store, AVAILABILITY_MS);
 }
 
+/* Returns true if the store removes a grant after its retention although an instance has not confirmed its end. */
+static bool removes_unconfirmed(const struct store *store)
+{
+    return store_level(store) == LEVEL_FOURTH;
+}
+
 /* A grant on mcp/work starts a task, and a grant on db/manual needs an approver. All others are automatic. */
 static struct store *new_store(void)
 {
@@ -206,7 +212,7 @@ static void report_truncated(struct store *store, uint64_t instance, uint64_t ve
     must_apply(store, fixture_report(instance, report, NULL, 0));
 }
 
-Test(store_exposure_windows, E3_a_missed_confirmation_concerns_only_the_grants_since_the_last_confirmation)
+TestAtBothLevels(store_exposure_windows, E3_a_missed_confirmation_concerns_only_the_grants_since_the_last_confirmation)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -215,7 +221,8 @@ Test(store_exposure_windows, E3_a_missed_confirmation_concerns_only_the_grants_s
     expect_not(is_enforced_unconfirmed(store, HELPER, confirmed));
     activate(store, 5, HELPER2, "db/orders", MINUTE_MS);
     outlast_retention(store, MINUTE_MS);
-    expect(fixture_state(store, 2) == 0 && fixture_state(store, 5) == 0);
+    expect_eq(fixture_state(store, 2) == 0, removes_unconfirmed(store));
+    expect_eq(fixture_state(store, 5) == 0, removes_unconfirmed(store));
     store = tasks_restored(store);
     expect_not(is_enforced_unconfirmed(store, AGENT, 0));
     expect_not(is_enforced_unconfirmed(store, HELPER2, 0));
@@ -223,7 +230,7 @@ Test(store_exposure_windows, E3_a_missed_confirmation_concerns_only_the_grants_s
     points_finish(store);
 }
 
-Test(store_exposure_windows, E3_a_missed_confirmation_concerns_any_presenter_of_a_bearer_token)
+TestAtBothLevels(store_exposure_windows, E3_a_missed_confirmation_concerns_any_presenter_of_a_bearer_token)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -238,7 +245,7 @@ Test(store_exposure_windows, E3_a_missed_confirmation_concerns_any_presenter_of_
     points_finish(store);
 }
 
-Test(store_exposure_windows, E6_the_window_of_a_truncated_report_only_grows)
+TestAtBothLevels(store_exposure_windows, E6_the_window_of_a_truncated_report_only_grows)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -256,7 +263,7 @@ Test(store_exposure_windows, E6_the_window_of_a_truncated_report_only_grows)
     points_finish(store);
 }
 
-Test(store_exposure_windows, E6_the_window_of_a_truncated_report_passes_to_the_next_instance)
+TestAtBothLevels(store_exposure_windows, E6_the_window_of_a_truncated_report_passes_to_the_next_instance)
 {
     for (int is_widened = 0; is_widened < 2; is_widened++) {
         uint64_t confirmed;
@@ -271,6 +278,7 @@ Test(store_exposure_windows, E6_the_window_of_a_truncated_report_passes_to_the_n
         expect(list_for(store, EARLY).n == 0 && list_for(store, UNRELATED).n == 0);
         add_instance(store, 2);
         report_truncated(store, 2, 2, 1);
+        points_settle(store, store_revision(store));
         outlast_retention(store, 0);
         store = tasks_restored(store);
         expect(list_for(store, AGENT).n == 1 && list_for(store, AGENT).last.kind == EXPOSURE_TRUNCATED);
@@ -281,7 +289,7 @@ Test(store_exposure_windows, E6_the_window_of_a_truncated_report_passes_to_the_n
     }
 }
 
-Test(store_exposure_windows, E6_sessions_of_an_earlier_instance_have_no_window_without_its_exposure)
+TestAtBothLevels(store_exposure_windows, E6_sessions_of_an_earlier_instance_have_no_window_without_its_exposure)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -308,7 +316,8 @@ static void omit_earlier_session(struct store *store, uint64_t grant, const char
     report_truncated(store, 2, 2, 1);
 }
 
-Test(store_exposure_windows, E6_a_truncated_report_keeps_the_presenter_of_a_session_of_an_earlier_instance_exposed)
+TestAtBothLevels(store_exposure_windows,
+                 E6_a_truncated_report_keeps_the_presenter_of_a_session_of_an_earlier_instance_exposed)
 {
     for (int is_other = 0; is_other < 2; is_other++) {
         uint64_t confirmed;
@@ -319,12 +328,13 @@ Test(store_exposure_windows, E6_a_truncated_report_keeps_the_presenter_of_a_sess
     }
 }
 
-Test(store_exposure_windows, E6_a_leftover_of_an_old_grant_stays_exposed_across_a_truncated_report)
+TestAtBothLevels(store_exposure_windows, E6_a_leftover_of_an_old_grant_stays_exposed_across_a_truncated_report)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
     advance_by(store, 50 * MINUTE_MS);
     omit_earlier_session(store, 2, AGENT, AGENT);
+    points_settle(store, store_revision(store));
     for (int i = 0; i < 4; i++)
         advance_by(store, AVAILABILITY_MS);
     expect_eq(fixture_state(store, 2), 0);
@@ -333,7 +343,7 @@ Test(store_exposure_windows, E6_a_leftover_of_an_old_grant_stays_exposed_across_
     points_finish(store);
 }
 
-Test(store_exposure_windows, E6_a_scan_is_incomplete_once_an_old_grant_of_an_inherited_window_is_removed)
+TestAtBothLevels(store_exposure_windows, E6_a_scan_is_incomplete_once_an_old_grant_of_an_inherited_window_is_removed)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -348,7 +358,7 @@ Test(store_exposure_windows, E6_a_scan_is_incomplete_once_an_old_grant_of_an_inh
     points_finish(store);
 }
 
-Test(store_exposure_windows, E6_repeated_lease_expiries_lose_no_grant_of_a_truncated_report)
+TestAtBothLevels(store_exposure_windows, E6_repeated_lease_expiries_lose_no_grant_of_a_truncated_report)
 {
     for (int is_widened = 0; is_widened < 2; is_widened++) {
         uint64_t confirmed, instance = 1;
@@ -360,6 +370,7 @@ Test(store_exposure_windows, E6_repeated_lease_expiries_lose_no_grant_of_a_trunc
             must_apply(store, points_end(instance, POINT_END_LEASE_EXPIRED));
             add_instance(store, instance + 1);
             report_truncated(store, instance + 1, 2, 1);
+            points_settle(store, store_revision(store));
             advance_by(store, AVAILABILITY_MS);
         }
         must_apply(store, points_end(instance, POINT_END_LEASE_EXPIRED));
@@ -368,9 +379,125 @@ Test(store_exposure_windows, E6_repeated_lease_expiries_lose_no_grant_of_a_trunc
     }
 }
 
+/* --- The settled revision ----------------------------------------------------------------------------------------- */
+
+/* Simulates two outages, between which the cluster runs too briefly for a lease to expire. */
+static void pass_two_outages(struct store *store)
+{
+    advance_by(store, HOUR_MS + 2 * MINUTE_MS);
+    advance_by(store, 7 * MINUTE_MS);
+}
+
+Test(store_exposure_windows, G5_a_grant_outlasts_any_outage_until_every_instance_has_confirmed_its_end)
+{
+    enum { LOST, TRUNCATED, CONFIRMED, CASES };
+    for (int i = LOST; i < CASES; i++) {
+        uint64_t confirmed;
+        struct store *store = store_with_expired_grants(&confirmed);
+        const uint64_t ended = store_revision(store);
+        expect_eq(store_unsettled_revision(store), confirmed);
+        points_settle(store, i == CONFIRMED ? ended : confirmed);
+        points_settle(store, 1); /* A delayed proposal changes nothing. */
+        store = tasks_restored(store);
+        expect(fixture_state(store, 1) == GRANT_EXPIRED && store_unsettled_revision(store) == 0);
+        pass_two_outages(store);
+        expect(fixture_state(store, 1) == 0 && (fixture_state(store, 2) == 0) == (i == CONFIRMED));
+        expect_eq(store_unsettled_revision(store), i == CONFIRMED ? 0 : ended);
+        if (i == TRUNCATED) {
+            report_truncated(store, 1, 2, confirmed);
+            points_settle(store, store_revision(store));
+        } else {
+            must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+        }
+        advance_by(store, 0);
+        expect_eq(fixture_state(store, 2) == 0, i != LOST);
+        expect_eq(is_enforced(store, offboard_command(AGENT)), i == CONFIRMED, "case %d", i);
+        expect(is_enforced(store, offboard_command(UNRELATED)));
+        points_finish(store);
+    }
+}
+
+Test(store_exposure_windows, E3_the_settled_revision_covers_no_later_end)
+{
+    uint64_t confirmed;
+    struct store *store = store_with_expired_grants(&confirmed);
+    points_settle(store, store_revision(store) + 100);
+    outlast_retention(store, DAY_MS);
+    expect(fixture_state(store, 2) == 0 && fixture_state(store, 3) == GRANT_EXPIRED);
+    must_apply(store, points_end(1, POINT_END_LEFT));
+    advance_by(store, 0);
+    expect_eq(fixture_state(store, 3), 0, "no instance is registered");
+    points_finish(store);
+}
+
+Test(store_exposure_windows, E3_a_window_shows_that_its_old_grants_were_removed_right_after_the_end_of_the_instance)
+{
+    uint64_t confirmed;
+    struct store *store = store_with_expired_grants(&confirmed);
+    add_fillers(store, "db/orders", DAY_MS);
+    pass_two_outages(store);
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    expect_not(list_for(store, AGENT).last.grants_dropped);
+    advance_by(store, 0);
+    expect(fixture_state(store, 2) == 0 && list_for(store, AGENT).last.grants_dropped);
+    expect_eq(list_for(store, UNRELATED).n, 0);
+    points_finish(store);
+}
+
+/* Only the task links its AI agent to the grant that a helper has requested for itself. */
+Test(store_exposure_windows, G5_a_task_outlasts_its_retention_until_the_ends_of_its_grants_are_confirmed)
+{
+    for (int is_confirmed = 0; is_confirmed < 2; is_confirmed++) {
+        struct store *store = new_store();
+        add_instance(store, 1);
+        activate(store, 1, AGENT, "mcp/work", MINUTE_MS);
+        must_apply(store, task_request(2, AGENT, HELPER, "web/shop"));
+        activate(store, 3, HELPER, "db/orders", 2 * MINUTE_MS);
+        advance_by(store, MINUTE_MS);
+        points_settle(store, store_revision(store));
+        advance_by(store, 4 * HOUR_MS);
+        if (is_confirmed)
+            points_settle(store, store_revision(store));
+        pass_two_outages(store);
+        expect_eq(count_objects(store, OBJECT_TASK), !is_confirmed);
+        must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+        expect_eq(is_enforced(store, offboard_command(AGENT)), is_confirmed);
+        expect(is_enforced(store, offboard_command(UNRELATED)));
+        points_finish(store);
+    }
+}
+
+Test(store_exposure_windows, G5_a_grant_that_level_4_has_removed_stays_exposed_after_the_level_is_raised)
+{
+    enum { UNCONFIRMED, PENDING, RECENT, CASES };
+    for (int i = UNCONFIRMED; i < CASES; i++) {
+        fixture_use_level(LEVEL_FOURTH);
+        struct store *store = new_store();
+        struct command point = fixture_register("pod", 1, "web/*");
+        point.register_point.ends = TERMINATION_WHILE_RUNNING;
+        point.register_point.feature_level = LEVEL_FIFTH;
+        must_apply(store, point);
+        activate(store, 1, AGENT, "web/shop", DAY_MS);
+        const uint64_t id = must_apply(store, offboard_command(AGENT));
+        if (i != PENDING)
+            must_apply(store, fixture_receipt(id, 1, RECEIPT_FAILED, T0));
+        if (i != RECENT)
+            outlast_retention(store, 0);
+        must_apply(store, fixture_raise_level(LEVEL_FIFTH));
+        store = tasks_restored(store);
+        outlast_retention(store, 0);
+        expect_eq(fixture_state(store, 1), i == RECENT ? GRANT_REVOKED : 0);
+        must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+        expect_not(is_enforced(store, offboard_command(AGENT)), "case %d", i);
+        expect_eq(is_enforced(store, offboard_command(HELPER)), i == RECENT, "case %d", i);
+        points_finish(store);
+    }
+}
+
 /* --- A large scope ------------------------------------------------------------------------------------------------ */
 
-Test(store_exposure_windows, E3_a_lost_fleet_affects_only_the_users_of_100000_grants_also_after_their_removal)
+TestAtBothLevels(store_exposure_windows,
+                 E3_a_lost_fleet_affects_only_the_users_of_100000_grants_also_after_their_removal)
 {
     enum { GRANTS = 100000, FLEET = 1000, SAMPLES = 50 };
     struct store *store = new_store();
@@ -403,7 +530,7 @@ Test(store_exposure_windows, E3_a_lost_fleet_affects_only_the_users_of_100000_gr
     store_free(store);
 }
 
-Test(store_exposure_windows, E3_a_window_excludes_confirmed_ends_and_its_summary_is_removed_with_it)
+TestAtBothLevels(store_exposure_windows, E3_a_window_excludes_confirmed_ends_and_its_summary_is_removed_with_it)
 {
     struct store *store = new_store();
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
@@ -428,20 +555,21 @@ Test(store_exposure_windows, E3_a_window_excludes_confirmed_ends_and_its_summary
     points_finish(store);
 }
 
-Test(store_exposure_windows, E3_an_instance_that_has_not_confirmed_for_long_has_no_window)
+TestAtBothLevels(store_exposure_windows, E3_an_instance_that_has_not_confirmed_for_long_keeps_its_revoked_grant_exposed)
 {
     struct store *store = new_store();
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
     activate(store, 1, AGENT, "web/shop", DAY_MS);
     must_apply(store, fixture_receipt(must_apply(store, offboard_command(AGENT)), 1, RECEIPT_FAILED, T0));
     outlast_retention(store, 0);
-    expect_eq(fixture_state(store, 1), 0);
+    expect_eq(fixture_state(store, 1) == 0, removes_unconfirmed(store));
     must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect_not(is_enforced(store, offboard_command(AGENT)));
+    expect_eq(is_enforced(store, offboard_command(HELPER)), !removes_unconfirmed(store));
     points_finish(store);
 }
 
-Test(store_exposure_windows, E3_a_revocation_that_is_pending_during_a_long_outage_does_not_succeed)
+TestAtBothLevels(store_exposure_windows, E3_a_revocation_that_is_pending_during_a_long_outage_does_not_succeed)
 {
     struct store *store = new_store();
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
@@ -450,7 +578,7 @@ Test(store_exposure_windows, E3_a_revocation_that_is_pending_during_a_long_outag
     activate(store, 2, HELPER, "db/orders", DAY_MS);
     const uint64_t id = must_apply(store, offboard_command(AGENT));
     outlast_retention(store, 0);
-    expect_eq(fixture_state(store, 1), 0);
+    expect_eq(fixture_state(store, 1) == 0, removes_unconfirmed(store));
     must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect(points_barrier(store, id).done);
     expect_eq(points_barrier(store, id).outcome, OUTCOME_NOT_ENDED);
@@ -458,7 +586,7 @@ Test(store_exposure_windows, E3_a_revocation_that_is_pending_during_a_long_outag
     points_finish(store);
 }
 
-Test(store_exposure_windows, E3_a_grant_that_expires_unconfirmed_before_a_long_outage_is_exposed)
+TestAtBothLevels(store_exposure_windows, E3_a_grant_that_expires_unconfirmed_before_a_long_outage_is_exposed)
 {
     for (int n_outages = 1; n_outages <= 2; n_outages++) {
         struct store *store = new_store();
@@ -473,6 +601,7 @@ Test(store_exposure_windows, E3_a_grant_that_expires_unconfirmed_before_a_long_o
         }
         advance_by(store, LIMIT_LEASE_MS_MAX + LIMIT_GRACE_MS_MAX);
         must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+        points_settle(store, store_revision(store));
         advance_by(store, AVAILABILITY_MS);
         expect_eq(fixture_state(store, 2), 0);
         expect(list_for(store, AGENT).n == 1 && list_for(store, HELPER).n == 0);
@@ -541,7 +670,7 @@ static void convert_to_old_fingerprints(struct store *store)
 }
 
 /* The summary has the same hash for the resources within db/17 and for the subtree db/27. */
-Test(store_exposure_windows, E3_the_summary_separates_similar_resources_and_reads_its_older_entries)
+TestAtBothLevels(store_exposure_windows, E3_the_summary_separates_similar_resources_and_reads_its_older_entries)
 {
     for (int is_old = 0; is_old < 2; is_old++) {
         struct store *store = new_store();
@@ -560,7 +689,7 @@ Test(store_exposure_windows, E3_the_summary_separates_similar_resources_and_read
     }
 }
 
-Test(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_no_grant)
+TestAtBothLevels(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_no_grant)
 {
     struct store *store = new_store();
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
@@ -584,7 +713,7 @@ Test(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_no_grant)
     store_free(store);
 }
 
-Test(store_exposure_windows, E6_a_subject_with_too_many_grants_is_compared_from_the_scope)
+TestAtBothLevels(store_exposure_windows, E6_a_subject_with_too_many_grants_is_compared_from_the_scope)
 {
     for (int is_in_scope = 0; is_in_scope <= 1; is_in_scope++) {
         struct store *store = new_store();
@@ -853,7 +982,8 @@ Test(store_exposure_windows, E7_a_window_matches_every_command_that_a_list_of_it
 
 /* --- Points that name their sessions ------------------------------------------------------------------------------ */
 
-Test(store_exposure_windows, E3_the_grants_that_a_deregistering_point_reports_are_trusted_unless_it_is_locked)
+TestAtBothLevels(store_exposure_windows,
+                 E3_the_grants_that_a_deregistering_point_reports_are_trusted_unless_it_is_locked)
 {
     enum { LEFT, LEASE_EXPIRED, LOCKED, UNKNOWN_GRANT, CASES };
     for (int i = LEFT; i < CASES; i++) {

@@ -334,7 +334,7 @@ Test(store_exposures, an_invalid_report_is_rejected_and_a_point_cannot_obstruct_
 
 /* --- Absence (E3) ------------------------------------------------------------------------------------------------- */
 
-Test(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue)
+TestAtBothLevels(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue)
 {
     static const struct {
         enum termination_mode ends;
@@ -366,7 +366,7 @@ Test(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue
     }
 }
 
-Test(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_have_used)
+TestAtBothLevels(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_have_used)
 {
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     points_activate(store, 3);
@@ -390,7 +390,7 @@ Test(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_hav
     points_finish(store);
 }
 
-Test(store_exposures, E3_a_widened_exposure_matches_its_scope_except_for_later_access)
+TestAtBothLevels(store_exposures, E3_a_widened_exposure_matches_its_scope_except_for_later_access)
 {
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     for (uint64_t i = 0; i < LIMIT_EXPOSURE_GRANTS; i++)
@@ -406,7 +406,7 @@ Test(store_exposures, E3_a_widened_exposure_matches_its_scope_except_for_later_a
     points_finish(store);
 }
 
-Test(store_exposures, E3_a_widened_exposure_shows_when_its_grants_may_have_been_dropped)
+TestAtBothLevels(store_exposures, E3_a_widened_exposure_shows_when_its_grants_may_have_been_dropped)
 {
     enum { RETENTION, LIMIT, CASES };
     for (int i = RETENTION; i < CASES; i++) {
@@ -700,7 +700,7 @@ static void report_hundred(struct store *store, uint64_t instance, uint64_t vers
     must_apply(store, fixture_report(instance, report, sessions, ARRAY_LEN(sessions)));
 }
 
-Test(store_exposures, E6_a_complete_report_resolves_any_number_of_own_sessions_and_none_of_another_instance)
+TestAtBothLevels(store_exposures, E6_a_complete_report_resolves_any_number_of_own_sessions_and_none_of_another_instance)
 {
     struct store *store = store_with_two_points();
     uint64_t version = 2;
@@ -721,7 +721,7 @@ Test(store_exposures, E6_a_complete_report_resolves_any_number_of_own_sessions_a
     points_finish(store);
 }
 
-Test(store_exposures, E6_a_complete_report_lists_its_sessions_once_it_has_freed_the_capacity)
+TestAtBothLevels(store_exposures, E6_a_complete_report_lists_its_sessions_once_it_has_freed_the_capacity)
 {
     struct store *store = store_with_two_points();
     uint64_t version = 2;
@@ -733,7 +733,8 @@ Test(store_exposures, E6_a_complete_report_lists_its_sessions_once_it_has_freed_
     points_finish(store);
 }
 
-Test(store_exposures, E6_sessions_beyond_the_principal_limit_stay_exposed_until_their_instance_verifies_them)
+TestAtBothLevels(store_exposures,
+                 E6_sessions_beyond_the_principal_limit_stay_exposed_until_their_instance_verifies_them)
 {
     const struct exposure_selector second = {.point = S("edge-2")};
     struct store *store = store_with_two_points();
@@ -747,7 +748,7 @@ Test(store_exposures, E6_sessions_beyond_the_principal_limit_stay_exposed_until_
     points_finish(store);
 }
 
-Test(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
+TestAtBothLevels(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
 {
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     abandon_sessions(store, "user:ep", 1, LIMIT_EXPOSURES_PER_PRINCIPAL + 1);
@@ -759,7 +760,7 @@ Test(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
     points_finish(store);
 }
 
-Test(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_scope_of_its_principal)
+TestAtBothLevels(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_scope_of_its_principal)
 {
     char scope[32];
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
@@ -788,7 +789,7 @@ Test(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_scope
     points_finish(store);
 }
 
-Test(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals)
+TestAtBothLevels(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals)
 {
     const uint32_t n_full = LIMIT_EXPOSURES / LIMIT_EXPOSURES_PER_PRINCIPAL;
     char name[32];
@@ -1253,13 +1254,14 @@ Test(store_exposures, a_filter_that_selects_only_an_extension_of_a_task_root_wai
 
 /* --- Retention ---------------------------------------------------------------------------------------------------- */
 
-Test(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_while_an_exposure_names_them)
+TestAtBothLevels(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_while_an_exposure_names_them)
 {
     struct store *store = store_with_task(true);
     struct task task;
     report_grant(store, 2, 2, 3);
-    /* The store treats a longer step as an outage, during which it removes no grant. */
+    /* Feature level 4 treats a longer step as an outage, during which it removes no grant. */
     for (int64_t now_ms = T0; now_ms <= T0 + 4 * HOUR_MS; now_ms += HOUR_MS / 10) {
+        points_settle(store, store_revision(store));
         advance_to(store, now_ms);
         store = tasks_restored(store);
     }
@@ -1272,7 +1274,7 @@ Test(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_while_an_exposu
     points_finish(store);
 }
 
-Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_ones)
+TestAtBothLevels(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_ones)
 {
     const struct store_options options = {.ended_grants_max = 2};
     struct store *store = fixture_store(&options);
@@ -1295,6 +1297,33 @@ Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_one
     expect(list_exposures(store, EVERYTHING).last.kind == EXPOSURE_ABSENT &&
            list_exposures(store, EVERYTHING).last.widened);
     store_free(store);
+}
+
+/* Grant 1 is kept by an exposure while the limit removes grant 2, and is the oldest ended grant afterwards. */
+Test(store_exposures, G5_a_full_store_widens_an_exposure_only_for_a_removed_grant_whose_end_is_unconfirmed)
+{
+    enum { UNCONFIRMED, CONFIRMED, SETTLED, CASES };
+    for (int i = UNCONFIRMED; i < CASES; i++) {
+        struct store *store = fixture_store(&(struct store_options){.ended_grants_max = 2});
+        uint64_t ended[4];
+        must_apply(store, register_command("edge-1", 1, TERMINATION_WHILE_RUNNING));
+        for (uint64_t grant = 1; grant <= 3; grant++) {
+            points_activate(store, grant);
+            ended[grant] = must_apply(store, fixture_about(COMMAND_COMPLETE, grant, "user:req1"));
+            advance_to(store, store_time_ms(store) + 1);
+            if (grant == 1)
+                report_grant(store, 1, 2, 1);
+        }
+        submit_report(store, 1, 3, NULL);
+        expect(fixture_state(store, 1) == GRANT_COMPLETED && fixture_state(store, 2) == 0);
+        if (i == SETTLED)
+            points_settle(store, ended[2]);
+        struct command end = points_end(1, POINT_END_LEASE_EXPIRED);
+        end.deregister_point.confirmed_revision = i == CONFIRMED ? ended[2] : ended[2] - 1;
+        must_apply(store, end);
+        expect_eq(only_exposure(store).widened, i == UNCONFIRMED, "case %d", i);
+        points_finish(store);
+    }
 }
 
 /* --- Check-only points -------------------------------------------------------------------------------------------- */
