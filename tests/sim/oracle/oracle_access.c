@@ -184,7 +184,7 @@ void access_given_up(struct governance_model *model, struct grant_id id, const s
 }
 
 /* Counts the subject's live grants under the policy, including the requested grant but not the grants that it
- * extends. */
+ * extends. A grant without remaining uses does not count. */
 static uint32_t count_concurrent(const struct governance_model *model, const struct store_event *event)
 {
     uint32_t n = 0;
@@ -193,7 +193,7 @@ static uint32_t count_concurrent(const struct governance_model *model, const str
         n += slice_equal(slice_str(seen->policy), event->grant->policy) &&
              governed_same(slice_str(seen->subject), event->grant->subject) &&
              !has_ended_by(model, seen, event->time_ms) && !has_live_extension(model, seen, event->time_ms) &&
-             !is_or_extends(model, event->grant->extends, seen);
+             !seen->is_used_up && !is_or_extends(model, event->grant->extends, seen);
     }
     return n;
 }
@@ -484,6 +484,7 @@ static struct governed_grant_seen *track_grant(struct governance_model *model, c
         CHECK(fits);
     }
     seen->state = grant->state;
+    seen->is_used_up = grant->max_uses > 0 && grant->uses == grant->max_uses;
     seen->activated_ms = grant->activated_ms;
     seen->deadline_ms = grant->deadline_ms;
     seen->pending_until_ms = grant->pending_until_ms;

@@ -201,6 +201,15 @@ void model_bulk_revocation_ends(struct enforcement_model *model, const struct bu
     barrier->done = barrier->n_expected == 0;
 }
 
+void model_verification_begins(struct enforcement_model *model, const struct store_event *event)
+{
+    struct known_barrier *barrier = open_barrier(model, event->revision, slice_str("*"));
+    const struct named_barrier named = model_named_barrier(event);
+    expect_points(model, barrier, event->revision);
+    check_named(model, barrier, &named);
+    barrier->done = barrier->n_expected == 0;
+}
+
 static struct expected *find_expected(const struct enforcement_model *model, const struct known_barrier *barrier,
                                       const struct known_instance *instance)
 {
@@ -389,6 +398,18 @@ static void check_logout_command(struct enforcement_model *model, const struct s
     barrier->done = barrier->n_expected == 0;
 }
 
+/* Checks that an unlock has lifted no lock that was set after the revision `seen`. */
+static void check_unlock_command(struct enforcement_model *model, uint64_t seen, const struct store_outcome *outcome)
+{
+    for (uint32_t i = 0; i < model->n_locks; i++) {
+        const struct known_lock *lock = &model->locks[i];
+        if (lock->lifted > model->revision - outcome->n_events && lock->set > seen) {
+            sim_fail(model->sim, "G5", "an unlock that names revision %" PRIu64 " lifts a lock of revision %" PRIu64,
+                     seen, lock->set);
+        }
+    }
+}
+
 void enforcement_model_applied(struct enforcement_model *model, const struct command *command,
                                const struct store_outcome *outcome)
 {
@@ -407,6 +428,8 @@ void enforcement_model_applied(struct enforcement_model *model, const struct com
                 (command->type == COMMAND_REMOVE_ACCOUNT && outcome->n_events > 1)) &&
                works) {
         check_logout_command(model, outcome);
+    } else if (command->type == COMMAND_UNLOCK && works && command->unlock.revision != 0) {
+        check_unlock_command(model, command->unlock.revision, outcome);
     } else if (command->type == COMMAND_RECORD_RECEIPTS) {
         note_receipts(model, command->record_receipts.receipts);
     }

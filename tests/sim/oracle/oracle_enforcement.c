@@ -183,8 +183,10 @@ static void lock_event(struct enforcement_model *model, const struct store_event
     known->barrier = model_named_barrier(event);
     if (event->type == STORE_EVENT_UNLOCKED) {
         known->since = 0;
-    } else if (known->since == 0) {
-        known->since = event->revision;
+        known->lifted = event->revision;
+    } else {
+        known->since = known->since == 0 ? event->revision : known->since;
+        known->set = event->revision;
     }
 }
 
@@ -226,6 +228,9 @@ void enforcement_model_event(struct enforcement_model *model, const struct store
         break;
     case STORE_EVENT_BULK_REVOCATION_COMPLETED:
         model_bulk_revocation_ends(model, event->bulk_revocation, event);
+        break;
+    case STORE_EVENT_VERIFICATION_STARTED:
+        model_verification_begins(model, event);
         break;
     case STORE_EVENT_BARRIER_COMPLETED:
         model_barrier_closes(model, event);

@@ -28,6 +28,7 @@ struct known_lock {
     enum lock_kind kind;
     char target[2 * LOGIN_KEY_BYTES + 1]; /* The longest target is a login key in hexadecimal. */
     uint64_t since;                       /* First revision at which the lock is in force; 0 if it was lifted. */
+    uint64_t set, lifted;                 /* The revisions of its latest LOCKED and UNLOCKED events. */
     /* Expiry time, or 0 for none. Nodes ignore the lock from this time on; enforcement points wait for the UNLOCKED
      * event. */
     int64_t until_ms;
@@ -108,6 +109,7 @@ void model_bulk_revocation_begins(struct enforcement_model *model, const struct 
                                   int64_t time_ms);
 void model_bulk_revocation_ends(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,
                                 const struct store_event *event);
+void model_verification_begins(struct enforcement_model *model, const struct store_event *event);
 void model_barrier_closes(struct enforcement_model *model, const struct store_event *event);
 /* Records a receipt of the instance, if the barrier expects one. */
 void model_note_receipt(const struct enforcement_model *model, struct known_barrier *barrier,

@@ -37,7 +37,7 @@ struct governed_grant_seen {
     char subject[TEXT], requester[TEXT], resource[TEXT], policy[TEXT];
     enum grant_state state;
     uint64_t policy_version;
-    bool break_glass;
+    bool break_glass, is_used_up;
     int64_t activated_ms, deadline_ms, pending_until_ms;
     uint32_t n_approvals;
     bool has_token;

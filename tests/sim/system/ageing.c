@@ -6,8 +6,10 @@
 #include "base/minmax.h"
 #include "net/grpc/limits.h"
 #include "node/core/core_internal.h"
+#include "node/leases/lease_node_internal.h"
 #include "node/limits.h"
 #include "proto/command/exposure.h"
+#include "proto/command/levels.h"
 #include "proto/policy/limits.h"
 #include "store/changes/objects.h"
 #include "store/enforcement/exposure_summary.h"
@@ -21,14 +23,22 @@
 #include "store/state/limits.h"
 #include "store/tasks/limits.h"
 #include "tests/sim/system/cluster.h"
+#include "tests/sim/system/commands.h"
 #include "tests/sim/system/faults.h"
+#include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
+#include "tests/sim/system/points.h"
 #include "tests/sim/system/runtime/wrap.h"
+#include "tests/sim/system/workload.h"
 
 #define SKIPS_MAX 32u
+#define CONFIRMATIONS_MAX 4096u
 /* The roles of the simulated operators expire after a year, and nothing recertifies them. */
 #define SKIPPED_US_MAX (LIMIT_ROLE_EXPIRY_MS_DEFAULT * MILLISECOND * 9 / 10)
-/* The interval at which the store must be available before it removes ended grants (store/state/availability.h). */
+/* Maximum time until a point without a stream is deregistered, an idle point's confirmation is forwarded, or the leader
+ * proposes the settled revision. Each takes a minute. */
+#define SETTLE_US (75 * SECOND)
+/* The time for which feature level 4 must be available before it removes ended grants (store/state/availability.h). */
 #define AVAILABILITY_PERIOD_MS (LIMIT_ENDED_RETENTION_MS / 12 + 1)
 
 /* The time constants that are longer than a run without skips, with the weight by which a skip is drawn. A skip lasts
@@ -109,11 +119,12 @@ static void age_world(int64_t duration_us)
         person->login = NULL;
 }
 
-static void skip_time(const struct time_constant *constant)
+/* Returns false if the run may skip no more time. */
+static bool skip_time(const struct time_constant *constant)
 {
     const int64_t duration_us = sim_between(constant->duration_ms + 1000, constant->duration_ms * 9 / 5) * MILLISECOND;
     if (n_skips == SKIPS_MAX || sim_skipped_us() + duration_us > SKIPPED_US_MAX)
-        return;
+        return false;
     sim_trace("skips %" PRId64 " s, more than %s", duration_us / SECOND, constant->name);
     oracle_check_leases();
     /* The skip is a pause of every process, which exceeds the operating envelope. */
@@ -124,6 +135,7 @@ static void skip_time(const struct time_constant *constant)
     sim_skip(duration_us);
     age_world(duration_us);
     oracle_check_leases();
+    return true;
 }
 
 /* Confirms the time as an operator must after the machines were powered off for more than a day. */
@@ -152,10 +164,10 @@ void ageing_run(void *unused)
         thread_sleep(sim_between(2 * SECOND, 9 * SECOND));
         if (sim_now_us() >= world.active_until_us)
             return;
-        /* The store treats a long skip as an outage, and removes ended grants only one period later. */
+        /* Feature level 4 treats a long skip as an outage, and removes ended grants only one period later. */
         const bool was_outage = constant->duration_ms > 2 * AVAILABILITY_PERIOD_MS;
         constant = was_outage && sim_chance(70) ? constants : draw_constant();
-        skip_time(constant);
+        (void)skip_time(constant);
     }
 }
 
@@ -165,6 +177,111 @@ void ageing_prolong_fault(void)
         return;
     for (const uint32_t last = n_skips + 1 + sim_below(4); n_skips < last && sim_now_us() < world.active_until_us;)
         thread_sleep(100 * MILLISECOND);
+}
+
+/* --- Retention ---------------------------------------------------------------------------------------------------- */
+
+/* The highest revision that any node has received from each instance as enforced. */
+static struct confirmation {
+    struct random_id instance;
+    uint64_t revision;
+} confirmations[CONFIRMATIONS_MAX];
+static uint32_t n_confirmations;
+
+static uint64_t *find_confirmation(struct random_id instance)
+{
+    for (uint32_t i = n_confirmations; i-- > 0;)
+        if (random_id_equal(&confirmations[i].instance, &instance))
+            return &confirmations[i].revision;
+    CHECK(n_confirmations < CONFIRMATIONS_MAX);
+    confirmations[n_confirmations].instance = instance;
+    return &confirmations[n_confirmations++].revision;
+}
+
+static void record_confirmation(const struct lease_stream *stream, uint64_t enforced)
+{
+    if (stream->entry == NULL || !feature_is_enabled(WITH_AGEING))
+        return;
+    uint64_t *revision = find_confirmation(stream->entry->instance);
+    *revision = max_u64(*revision, enforced);
+}
+
+WRAP(void, lease_node_ack,
+     (struct lease_node * node, struct lease_stream *stream, uint64_t received, uint64_t enforced))
+{
+    record_confirmation(stream, enforced);
+    __real_lease_node_ack(node, stream, received, enforced);
+}
+
+WRAP(void, lease_node_confirm, (struct lease_node * node, struct lease_stream *stream, uint64_t enforced))
+{
+    record_confirmation(stream, enforced);
+    __real_lease_node_confirm(node, stream, enforced);
+}
+
+/* Finds an instance that registered before `revision` and has not confirmed it. Returns false if there is none. */
+static bool find_unconfirmed(const struct store *store, uint64_t revision, struct point *point)
+{
+    for (uint32_t i = 0; store_point_at(store, i, point); i++)
+        if (point->revision < revision && *find_confirmation(point->instance) < revision)
+            return true;
+    return false;
+}
+
+/* From feature level 5, retention must remove no grant whose end a registered instance has not confirmed (E3). */
+static void check_removal(const struct store *store, uint32_t slot)
+{
+    const uint64_t revision = u48_get(store_record(store, slot)->revision);
+    struct point point;
+    if (!feature_is_enabled(WITH_AGEING) || store_level(store) < LEVEL_FIFTH || store_points(store) == 0)
+        return;
+    if (find_unconfirmed(store, revision, &point))
+        oracle_report(RETENTION, "a grant is removed before %.*s has confirmed its end at revision %" PRIu64,
+                      (int)point.id.len, (const char *)point.id.data, revision);
+    oracle_count(COUNT_CONFIRMED_REMOVALS);
+}
+
+static const struct store *await_leader_store(void)
+{
+    const struct cluster_node *leader;
+    while ((leader = cluster_find_leader()) == NULL)
+        thread_sleep(100 * MILLISECOND);
+    return replica_store(leader->core->replica);
+}
+
+static bool has_grant_that_ended_by(uint64_t revision)
+{
+    const struct store *store = await_leader_store();
+    struct grant grant;
+    for (uint32_t i = 0; i < world.n_grants; i++)
+        if (store_get(store, world.grants[i]->id, &grant) && grant_state_is_ended(grant.state) &&
+            grant.ended_revision <= revision)
+            return true;
+    return false;
+}
+
+void ageing_check_retention(struct lapse_client *operator)
+{
+    static const struct time_constant retention = CONSTANT(LIMIT_ENDED_RETENTION_MS, 0);
+    struct point point;
+    if (!history_has_newest_level())
+        return;
+    /* The grant is outside the scope of every running point, so they confirm its end only in their pings. */
+    struct known_grant *grant =
+        workload_request_plain_grant(cluster_connect(BYSTANDER, NULL), BYSTANDER, TRANSIENT_AREA);
+    if (grant != NULL)
+        (void)commands_revoke(operator, grant);
+    const uint64_t revision = history_revision();
+    int64_t deadline_us = sim_now_us() + SETTLE_US;
+    for (; find_unconfirmed(await_leader_store(), revision, &point); thread_sleep(SECOND))
+        if (sim_now_us() > deadline_us)
+            oracle_report(RETENTION, "the idle point %.*s has not confirmed revision %" PRIu64, (int)point.id.len,
+                          (const char *)point.id.data, revision);
+    if (!skip_time(&retention))
+        return;
+    for (deadline_us = sim_now_us() + 2 * SETTLE_US; has_grant_that_ended_by(revision); thread_sleep(SECOND))
+        if (sim_now_us() > deadline_us)
+            oracle_report(RETENTION, "a confirmed grant is still stored after its retention");
 }
 
 /* --- Evidence that the constants expire --------------------------------------------------------------------------- */
@@ -181,6 +298,7 @@ WRAP(void, keys_evict,
 WRAP(uint32_t, summary_add_grant, (struct store * store, uint32_t slot))
 {
     oracle_count(COUNT_REMOVED_GRANTS);
+    check_removal(store, slot);
     return __real_summary_add_grant(store, slot);
 }
 

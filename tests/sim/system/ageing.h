@@ -9,6 +9,8 @@
 
 /* A thread's function: skips time every few seconds, until world.active_until_us. */
 void ageing_run(void *unused);
+/* Checks that neither idle points nor earlier faults keep an ended grant in the store. Call it after all faults. */
+void ageing_check_retention(struct lapse_client *operator);
 /* Sometimes blocks the caller, which has caused a fault, for several skips. Does nothing without the profile. */
 void ageing_prolong_fault(void);
 /* Returns the sum of the skips since the true time `since_us`. */

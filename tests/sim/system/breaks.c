@@ -13,6 +13,7 @@
 #include "node/shared/renewal_gate.h"
 #include "proto/model.h"
 #include "raft/replica/replica.h"
+#include "store/changes/objects.h"
 #include "store/enforcement/exposure_evidence.h"
 #include "store/enforcement/exposure_match.h"
 #include "store/enforcement/exposure_search.h"
@@ -21,6 +22,7 @@
 #include "store/exposures.h"
 #include "store/grants/bulk_revocation_walk.h"
 #include "store/lookup/grant_state.h"
+#include "store/state/availability.h"
 #include "tests/sim/break_leases.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
@@ -119,6 +121,11 @@ WRAP(struct lease_leader *, lease_leader_new,
     return __real_lease_leader_new(store, now_us, is_broken(BREAK_FAR) ? &broken_io : io, arg);
 }
 
+WRAP(uint64_t, store_unsettled_revision, (const struct store *store))
+{
+    return is_broken(BREAK_UNSETTLED) ? 0 : __real_store_unsettled_revision(store);
+}
+
 WRAP(struct lease_renewal, renewal_gate_issue, (struct renewal_gate * gate))
 {
     if (!is_broken(BREAK_GATE))
@@ -169,6 +176,13 @@ WRAP(void, point_registered, (struct point_stream * stream, uint64_t revision))
     if (is_broken(BREAK_ACTIVATION))
         stream->sync.state = POINT_SYNC_COMPLETE;
     __real_point_registered(stream, revision);
+}
+
+WRAP(void, point_respond_to_ping, (void *owner, uint64_t sequence, struct lease_renewal renewal))
+{
+    if (is_broken(BREAK_IDLE))
+        ((struct point_stream *)owner)->idle_ack_ms = INT64_MAX;
+    __real_point_respond_to_ping(owner, sequence, renewal);
 }
 
 WRAP(bool, store_point_get, (const struct store *store, struct random_id instance, struct point *point))
@@ -248,6 +262,28 @@ WRAP(const struct bulk_revocation_entry *, pending_bulk_revocation,
      (const struct store *store, uint32_t slot, int64_t now_ms))
 {
     return is_broken(BREAK_SELECTED) ? NULL : __real_pending_bulk_revocation(store, slot, now_ms);
+}
+
+WRAP(lapse_result, retention_apply_settled, (struct apply * apply))
+{
+    const struct u48 everything = u48_of(U48_MAX);
+    const lapse_result result = __real_retention_apply_settled(apply);
+    if (is_broken(BREAK_RETAIN) && apply_acts(apply, result))
+        objects_write(apply->store, &(struct object){.kind = OBJECT_CLUSTER,
+                                                     .name = slice_str(CLUSTER_SETTLED),
+                                                     .value = slice_of(&everything, sizeof everything)});
+    return result;
+}
+
+WRAP(lapse_result, locks_apply_unlock, (struct apply * apply))
+{
+    const struct command *original = apply->command;
+    struct command changed = *original;
+    changed.unlock.revision = is_broken(BREAK_LATE_UNLOCK) ? 0 : changed.unlock.revision;
+    apply->command = &changed;
+    const lapse_result result = __real_locks_apply_unlock(apply);
+    apply->command = original;
+    return result;
 }
 
 static bool has_recorded_sessions(const struct store *store, const struct random_id *instance)
@@ -344,6 +380,8 @@ WRAP(bool, exposure_matches, (const struct exposure_selection *selection, const 
     if (is_broken(BREAK_BLAME) && scope_overlaps(exposure->scope, selection->scope))
         return true;
     if (is_broken(BREAK_LINKED) && find_done_revision(selection) != 0 && exposure->id > find_done_revision(selection))
+        return false;
+    if (is_broken(BREAK_VERIFICATION) && selection->selector.kind == SELECT_REVOKED)
         return false;
     if (is_broken(BREAK_OTHER_NAMES) && changed.selector.person_names.n > 1)
         changed.selector.person_names.n = 1;

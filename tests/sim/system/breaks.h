@@ -56,6 +56,9 @@
     X(BREAK_ABSENCE_ENDED, "absence-ended", "E3: the exposure of an absent instance omits grants that have ended")     \
     X(BREAK_ABSENCE_UNRECORDED, "absence-unrecorded",                                                                  \
       "E3: the end of an instance without recorded sessions opens no exposure")                                        \
+    X(BREAK_RETAIN, "retain", "E3: the store removes a grant whose end an instance has not confirmed")                 \
+    X(BREAK_IDLE, "idle", "E3: a node does not forward the confirmations of an idle point")                            \
+    X(BREAK_UNSETTLED, "unsettled", "E3: the leader never proposes the settled revision")                              \
     X(BREAK_WINDOW, "window", "E3: the window of an exposure omits grants that have ended")                            \
     X(BREAK_WINDOW_BLAME, "window-blame", "E3: an exposure with a window fails each command in its scope")             \
     X(BREAK_OPEN_GRANTS, "open-grants", "E3: a guard that leaves names the grant of only one session")                 \
@@ -79,6 +82,8 @@
     X(BREAK_LINKED, "linked", "E7: a failed barrier ignores the exposures that were opened after it completed")        \
     X(BREAK_BLAME, "blame", "E7: each exposure in a command's scope fails the command")                                \
     X(BREAK_CHECK_ONLY, "check-only", "E7: a check-only point counts as enforcement")                                  \
+    X(BREAK_VERIFICATION, "verification", "E7: a verification covers no grant")                                        \
+    X(BREAK_LATE_UNLOCK, "late-unlock", "an unlock ignores the revision that its caller has read")                     \
     X(BREAK_DEFERRED, "deferred", "G9: a guard does not record a deferred session when it terminates it")              \
     X(BREAK_SESSION_ACK, "session-ack", "E8: a guard forgets a session report before it is committed")
 

@@ -14,6 +14,7 @@
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/points.h"
+#include "tests/sim/system/workload.h"
 
 #define EXPOSURES_MAX 8192u
 #define ATTESTATION "verified at the resource"
@@ -154,6 +155,19 @@ static bool has_ticket_in_series(const struct known_grant *grant, const char *ti
     return false;
 }
 
+/* Returns whether a verification may select a grant of this series of extensions. `grant` may be NULL. */
+static bool is_series_verified(const struct command_run *command, const struct known_grant *grant)
+{
+    for (uint32_t i = 0; i < world.n_grants && grant != NULL; i++) {
+        const struct known_grant *other = world.grants[i];
+        if (other->original == grant->original &&
+            (command->policy == NULL || strcmp(other->policy, command->policy) == 0) &&
+            (other->ended_us != FOREVER || strcmp(other->policy, REPLACEABLE_POLICY) == 0))
+            return true;
+    }
+    return false;
+}
+
 /* Returns whether the command would end some session under this grant. */
 static bool may_end_use(const struct command_run *command, const struct known_grant *grant)
 {
@@ -171,6 +185,9 @@ static bool may_end_use(const struct command_run *command, const struct known_gr
                may_end_use(command, grant->parent);
     case COVERS_PERSON: /* A lock also suspends the grants for which the person is responsible. */
         return grant->person == target->person || may_end_use(command, grant->parent);
+    case COVERS_REVOKED:
+        return is_series_verified(command, grant) || is_series_verified(command, grant->task) ||
+               may_end_use(command, grant->parent);
     case COVERS_LOGIN:
         return grant->person == target->person;
     case COVERS_RESOURCE: /* The pattern of a parent includes the resources of its children. */
@@ -243,7 +260,7 @@ static bool concerns_checker(const struct command_run *command)
     const struct enforcement_point *checker = &world.points[0];
     char scope[NAME_SIZE];
     (void)snprintf(scope, sizeof scope, "%s*", point_get_area(checker));
-    if (checker->kind != POINT_CHECKER)
+    if (checker->kind != POINT_CHECKER || command->coverage == COVERS_REVOKED)
         return false;
     for (uint32_t i = 0; i < world.n_grants; i++)
         if (scope_overlaps(slice_str(scope), slice_str(world.grants[i]->resource)) &&

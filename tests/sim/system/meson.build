@@ -71,6 +71,7 @@ system_tests = {
   'sim G5 without second streams': ['--first', '17001', '--seeds', '20', '--with', 'no-second-streams,single-paths', short_runs],
   'sim G5 while calls wait for turns': ['--first', '20001', '--seeds', '3', '--with', 'busy-loops', '--twice', short_runs],
   'sim G5 ageing': ['--first', '14001', '--seeds', '20', '--with', 'ageing'],
+  'sim G5 ageing with a restore': ['--first', '21001', '--seeds', '3', '--with', 'ageing,restore', '--without', 'rollback,level-changes'],
   'sim G5 overlapping revocations': ['--first', '15001', '--seeds', '15', overlapping_runs],
   'sim G6 fail closed': ['--first', '1001', '--seeds', '40', '--with', 'node-partition,point-partition,quorum-loss'],
   'sim G6 between regions': ['--first', '2001', '--seeds', '15', '--with', 'far-regions'],
@@ -142,6 +143,7 @@ exposure_runs = [small_runs, '--without', 'low-limits,checker']
 window_runs = [small_runs, '--with', 'low-limits,point-kill', '--without', 'checker,stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace']
 stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
 handover_runs = [exposure_runs, '--with', 'handovers,point-stop', '--without', 'point-replace,point-lock,point-pause']
+retention_runs = [small_runs, '--with', 'ageing', '--without', 'level-changes']
 open_access = 'is usable at'
 late_permit = 'G5 no permit after success'
 late_decision = 'G5 no decision after the lease'
@@ -197,6 +199,9 @@ system_breaks = {
   'absence': [open_access, exposure_runs, '--with', 'point-kill'],
   'absence-ended': [open_access, exposure_runs, '--with', 'point-partition,short-grants'],
   'absence-unrecorded': [open_access, exposure_runs, '--with', 'point-kill,deferred-sessions'],
+  'retain': ['a grant is removed before', retention_runs, '--with', 'point-partition'],
+  'idle': ['the idle point', retention_runs, '--without', 'faults'],
+  'unsettled': ['is still stored', retention_runs, '--without', 'faults'],
   'window': [open_access, window_runs],
   'window-blame': ['G5 precision', window_runs, '--with', 'lock-subject'],
   'open-grants': [open_access, exposure_runs, '--with', 'point-stop', '--without', 'point-kill,point-pause,point-partition'],
@@ -220,6 +225,8 @@ system_breaks = {
   'linked': [open_access, exposure_runs, '--with', 'stuck-sessions,point-partition'],
   'blame': ['G5 precision', stuck_runs, '--with', 'lock-subject'],
   'check-only': ['a check-only point has admitted', small_runs, '--with', 'checker'],
+  'verification': [open_access, stuck_runs, '--with', 'verify'],
+  'late-unlock': ['G5 no late unlock', small_runs, '--with', 'lock-subject'],
   'deferred': ['G9 every session is in the audit log', exposure_runs, '--with', 'deferred-sessions', '--without', 'faults'],
   'session-ack': ['G9 every session is in the audit log', exposure_runs, '--with', 'node-partition'],
 }

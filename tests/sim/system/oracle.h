@@ -11,6 +11,8 @@
     X(NO_PERMIT_AFTER_SUCCESS, "G5 no permit after success")                                                           \
     X(NO_ACCESS_AFTER_SUCCESS, "G5 no open access after success")                                                      \
     X(NO_DECISION_AFTER_EXPIRY, "G5 no decision after the lease's expiry is committed")                                \
+    X(NO_LATE_UNLOCK, "G5 no late unlock")                                                                             \
+    X(RETENTION, "G5 retention")                                                                                       \
     X(PRECISION, "G5 precision")                                                                                       \
     X(FAIL_CLOSED, "G6 fail closed")                                                                                   \
     X(GAPLESS_WATCH, "G7 gapless")                                                                                     \
@@ -43,10 +45,12 @@
     X(COUNT_BYSTANDERS, "bystander sessions")                                                                          \
     X(COUNT_MOVES, "moves of guards")                                                                                  \
     X(COUNT_SECOND_DELIVERIES, "first deliveries by second streams")                                                   \
+    X(COUNT_LATE_UNLOCKS, "rejected late unlocks")                                                                     \
     X(COUNT_LEVEL_CHANGES, "changes of the feature level")                                                             \
     /* With the profile "ageing", main.c requires each of the following events. Each node counts them. */              \
     X(COUNT_EXPIRED_KEYS, "evictions of request keys")                                                                 \
     X(COUNT_REMOVED_GRANTS, "removed grants")                                                                          \
+    X(COUNT_CONFIRMED_REMOVALS, "removals after a point's confirmation")                                               \
     X(COUNT_REMOVED_RECEIPTS, "evictions of receipts")                                                                 \
     X(COUNT_CLEANED_SUMMARIES, "cleanups of the summary")                                                              \
     X(COUNT_FORGOTTEN_INSTANCES, "forgotten instances")

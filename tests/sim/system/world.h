@@ -177,6 +177,8 @@ enum coverage {
     COVERS_PERSON,    /* All access of a person, under all of the person's names. */
     /* Like COVERS_PERSON, plus all grants that derive from the person's grants or belong to the person's tasks. */
     COVERS_PERSON_GRANTS,
+    /* The grants that were revoked before the command, with their descendants. It ignores check-only points. */
+    COVERS_REVOKED,
     COVERS_RESOURCE,
     COVERS_LOGIN,
     COVERS_ACCESS
@@ -188,6 +190,7 @@ struct command_run {
     enum coverage coverage;
     struct known_grant *grant;   /* The command's target is this grant, or its subject, person or resource. */
     const struct access *access; /* The target of a command that ends one session or one login. */
+    const char *policy;          /* The policy that a verification selects, or NULL for all policies. */
     int64_t began_us;
     uint64_t barrier; /* The barrier of a failed command; 0 if it has none. */
     bool is_in_force; /* It succeeded, and its lock (if any) has not been lifted. */

@@ -184,6 +184,10 @@ static void submit_next(struct sim_node *node, void *arg, uint64_t tag)
         report_exposures(node);
     } else if (!node->sim->healed && sim_chance(node->sim, 60000)) {
         attest_exposure(node);
+    } else if (!node->sim->healed && sim_chance(node->sim, 30000)) {
+        const uint64_t revision = sim_below(node->sim, store_revision(replica_store(node->replica)) + 1);
+        submit_command(node, &(struct command){.type = COMMAND_RECORD_SETTLED_REVISION,
+                                               .record_settled_revision.revision = revision});
     } else {
         submit_receipts(node);
     }

@@ -10,6 +10,7 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
 #include "proto/policy/review.h"
+#include "tests/sim/node.h"
 #include "tests/sim/workload/workload_enforcement.h"
 #include "tests/sim/workload/workload_logins.h"
 
@@ -36,6 +37,7 @@ static enum command_type draw_kind(struct sim *sim)
     } kinds[] = {{COMMAND_LOCK, 12},
                  {COMMAND_UNLOCK, 20},
                  {COMMAND_OFFBOARD, 2},
+                 {COMMAND_VERIFY_REVOCATIONS, 4},
                  {COMMAND_APPLY_POLICY, 16},
                  {COMMAND_REMOVE_POLICY, 4},
                  {COMMAND_PUT_ELIGIBILITY, 12},
@@ -142,6 +144,11 @@ static void name_lock(struct governance *governance, struct workload_op *op)
         put_lock_name(kind, op->member, op->name);
     }
     op->command.unlock.name = slice_str(op->name);
+    /* Most unlocks name a revision, which is often older than the lock. */
+    const struct sim_node *leader = nodes_leader(sim);
+    const struct store *store = leader != NULL ? replica_store(leader->replica) : NULL;
+    const uint64_t revision = store != NULL ? store_revision(store) : 0, age = sim_below(sim, 100);
+    op->command.unlock.revision = revision > age && sim_chance(sim, 700000) ? revision - age : 0;
 }
 
 static void close_review(struct sim *sim, struct workload_op *op, const struct governed_grant *grant)
@@ -171,6 +178,13 @@ static void draw_target(struct governance *governance, struct workload_op *op)
         command->remove_policy.name = governance_is_heavy(sim) && sim_chance(sim, 100000)
                                           ? slice_str("base")
                                           : name_object(op, "p", sim_below(sim, POLICIES));
+        break;
+    case COMMAND_VERIFY_REVOCATIONS:
+        if (sim_chance(sim, 500000)) {
+            command->verify_revocations.policy = name_object(op, "p", sim_below(sim, POLICIES));
+        } else if (sim_chance(sim, 500000)) {
+            command->verify_revocations.requester = name_object(op, "user:req", sim_below(sim, 3));
+        }
         break;
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_CERTIFY_ELIGIBILITY:
