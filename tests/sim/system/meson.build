@@ -71,7 +71,6 @@ system_tests = {
   'sim G5 without second streams': ['--first', '17001', '--seeds', '20', '--with', 'no-second-streams,single-paths', short_runs],
   'sim G5 while calls wait for turns': ['--first', '20001', '--seeds', '3', '--with', 'busy-loops', '--twice', short_runs],
   'sim G5 ageing': ['--first', '14001', '--seeds', '20', '--with', 'ageing'],
-  'sim G5 ageing with a restore': ['--first', '21001', '--seeds', '3', '--with', 'ageing,restore', '--without', 'rollback,level-changes'],
   'sim G5 overlapping revocations': ['--first', '15001', '--seeds', '15', overlapping_runs],
   'sim G6 fail closed': ['--first', '1001', '--seeds', '40', '--with', 'node-partition,point-partition,quorum-loss'],
   'sim G6 between regions': ['--first', '2001', '--seeds', '15', '--with', 'far-regions'],
@@ -96,6 +95,8 @@ system_tests = {
 foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: sim_timeout_s)
 endforeach
+test('sim G5 ageing with a restore', system_sim, suite: ['sim', 'long'], timeout: long_sim_timeout_s,
+  args: ['--first', '21001', '--seeds', '6', '--with', 'ageing,restore', '--without', 'rollback,level-changes'])
 test('sim of G11 with a shared link, many seeds', system_sim, args: ['--seeds', '20', '--with', 'shared-link'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
 
 # Bursts of every command and expiry: burst.h. Every run of the simulator fails if the table of bursts is incomplete.
