@@ -95,6 +95,8 @@ system_tests = {
 foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: sim_timeout_s)
 endforeach
+test('sim G5 ageing with a restore', system_sim, suite: ['sim', 'long'], timeout: long_sim_timeout_s,
+  args: ['--first', '21001', '--seeds', '6', '--with', 'ageing,restore', '--without', 'rollback,level-changes'])
 test('sim of G11 with a shared link, many seeds', system_sim, args: ['--seeds', '20', '--with', 'shared-link'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
 
 # Bursts of every command and expiry: burst.h. Every run of the simulator fails if the table of bursts is incomplete.
@@ -142,6 +144,7 @@ exposure_runs = [small_runs, '--without', 'low-limits,checker']
 window_runs = [small_runs, '--with', 'low-limits,point-kill', '--without', 'checker,stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace']
 stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
 handover_runs = [exposure_runs, '--with', 'handovers,point-stop', '--without', 'point-replace,point-lock,point-pause']
+retention_runs = [small_runs, '--with', 'ageing', '--without', 'level-changes']
 open_access = 'is usable at'
 late_permit = 'G5 no permit after success'
 late_decision = 'G5 no decision after the lease'
@@ -197,6 +200,9 @@ system_breaks = {
   'absence': [open_access, exposure_runs, '--with', 'point-kill'],
   'absence-ended': [open_access, exposure_runs, '--with', 'point-partition,short-grants'],
   'absence-unrecorded': [open_access, exposure_runs, '--with', 'point-kill,deferred-sessions'],
+  'retain': ['a grant is removed before', retention_runs, '--with', 'point-partition'],
+  'idle': ['the idle point', retention_runs, '--without', 'faults'],
+  'unsettled': ['is still stored', retention_runs, '--without', 'faults'],
   'window': [open_access, window_runs],
   'window-blame': ['G5 precision', window_runs, '--with', 'lock-subject'],
   'open-grants': [open_access, exposure_runs, '--with', 'point-stop', '--without', 'point-kill,point-pause,point-partition'],
@@ -220,6 +226,8 @@ system_breaks = {
   'linked': [open_access, exposure_runs, '--with', 'stuck-sessions,point-partition'],
   'blame': ['G5 precision', stuck_runs, '--with', 'lock-subject'],
   'check-only': ['a check-only point has admitted', small_runs, '--with', 'checker'],
+  'verification': [open_access, stuck_runs, '--with', 'verify'],
+  'late-unlock': ['G5 no late unlock', small_runs, '--with', 'lock-subject'],
   'deferred': ['G9 every session is in the audit log', exposure_runs, '--with', 'deferred-sessions', '--without', 'faults'],
   'session-ack': ['G9 every session is in the audit log', exposure_runs, '--with', 'node-partition'],
 }
