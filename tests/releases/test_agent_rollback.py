@@ -1,4 +1,4 @@
-"""Tests the rollback of an agent with connections.ports (docs/operations/upgrade.md, "Roll back").
+"""Tests the upgrade and the rollback of an agent (docs/operations/upgrade.md).
 
 upgrade.sh builds the previous release, and sets LAPSE_PREVIOUS_BUILD to its build directory."""
 
@@ -10,18 +10,38 @@ import unittest.mock
 
 import pytest
 
+from tests.e2e.agent.restarts import AGENT, Program, WebProxy, is_closed
+from tests.e2e.agent.test_restart import assert_supervised, commit, wait_enforced, wait_failed
 from tests.support import harness
 from tests.support.harness import BUILD, Cluster, eventually, free_ports
-from tests.support.proxies import Process, fetch
+from tests.support.proxies import Process, fetch, replace
 
 pytestmark = pytest.mark.external
 
 
-def create_previous_cluster(previous):
+@pytest.fixture(scope="module")
+def previous():
+    if harness.run("capsh", "--has-p=cap_net_admin", check=False).returncode:
+        pytest.skip("requires CAP_NET_ADMIN")
+    return pathlib.Path(os.environ["LAPSE_PREVIOUS_BUILD"])
+
+
+@pytest.fixture(scope="module")
+def previous_agent(previous):
+    return previous / AGENT.relative_to(BUILD)
+
+
+@pytest.fixture(scope="module")
+def cluster(previous):
+    with create_previous_cluster(previous, settings=harness.LONG_LEASES) as started:
+        yield started
+
+
+def create_previous_cluster(previous, **options):
     """Returns a cluster with one node of the previous release."""
     previous_programs = unittest.mock.patch.object(harness, "LAPSED", previous / "node/lapsed")
     with previous_programs:
-        cluster = Cluster(nodes=1)
+        cluster = Cluster(nodes=1, **options)
     cluster.make = previous_programs(cluster.make)
     return cluster
 
@@ -54,10 +74,7 @@ action = read
     return path
 
 
-def test_the_previous_agent_resolves_the_exposure_of_an_agent_that_stopped_without_a_cluster():
-    if harness.run("capsh", "--has-p=cap_net_admin", check=False).returncode:
-        pytest.skip("requires CAP_NET_ADMIN")
-    previous = pathlib.Path(os.environ["LAPSE_PREVIOUS_BUILD"])
+def test_the_previous_agent_resolves_the_exposure_of_an_agent_that_stopped_without_a_cluster(previous):
     with create_previous_cluster(previous) as cluster, contextlib.ExitStack() as cleanup:
         http_port, proxy_port = free_ports(2)
         config = write_agent_config(cluster, http_port, proxy_port)
@@ -81,3 +98,60 @@ def test_the_previous_agent_resolves_the_exposure_of_an_agent_that_stopped_witho
         cluster.wait_replaced("web1")
         eventually("the previous agent resolves the exposure", lambda: not cluster.exposures("web1"))
         cluster.lapse("oncall", "revoke", grant.id, "--reason", "no longer needed")
+
+
+def restart_as(site, release, message="kept_sessions="):
+    site.release = release
+    site.install()
+    site.restart(message)
+
+
+@pytest.mark.parametrize("kind", [WebProxy, Program])
+def test_G11_sessions_survive_an_upgrade_and_a_rollback_that_each_add_a_pattern(cluster, previous_agent, kind):
+    with kind(cluster, release=previous_agent) as site:
+        grant, other = site.grant(), site.grant()
+        client, bystander = site.open(grant), site.open(other)
+        for number, release in enumerate([AGENT, previous_agent, AGENT]):
+            site.configure({"lease-ms": f"scope = {site.name}-{number}/*\nlease-ms"})
+            restart_as(site, release, "kept_sessions=2 ")
+        assert_supervised(cluster, grant, client)
+        assert not is_closed(bystander)
+
+
+def test_G5_an_upgrade_that_removes_a_pattern_closes_the_sessions(cluster, previous_agent):
+    with WebProxy(cluster, release=previous_agent) as site:
+        client = site.open(site.grant())
+        site.configure({f"{site.name}/*": "elsewhere/*"})
+        restart_as(site, AGENT, "removed from point.scope")
+        eventually("the successor resets the connection", lambda: is_closed(client))
+
+
+def test_G5_an_upgrade_refuses_a_table_with_is_scope_reduced(cluster, previous_agent):
+    with WebProxy(cluster, release=previous_agent) as site:
+        site.configure({"lease-ms": "scope = elsewhere/*\nlease-ms"})
+        site.restart()
+        grant = site.grant()
+        client = site.open(grant)
+        site.configure({"scope = elsewhere/*\n": ""})
+        with site.restarting("taking_over"):  # Without a snapshot, the previous release does not clear the flag.
+            restart_as(site, AGENT, "removed from point.scope")
+        eventually("the successor resets the connection", lambda: is_closed(client))
+
+
+def test_G5_an_upgrade_keeps_the_exposure_of_a_session_from_a_removed_pattern(cluster, previous_agent):
+    with Program(cluster, release=previous_agent) as site:
+        grant, original = site.grant(), site.config.read_text()
+        client = site.open(grant)
+        site.obeys.clear()
+        site.configure({f"{site.name}/*": "elsewhere/*"})
+        site.restart()
+        eventually("the agent reports the failure", lambda: any(e.session.id for e in cluster.exposures(site.name)))
+        site.config.write_text(replace(original, {"lease-ms": "scope = elsewhere/*\nlease-ms"}))
+        restart_as(site, AGENT, "listening for checks")
+        site.wait_ready()
+        # This barrier completes after the successor's first reports.
+        cluster.lapse("operator", "revoke", site.grant().id, "--reason", "laptop lost", code=None)
+        barrier = commit(cluster, "revoke", grant.id)
+        wait_failed(cluster, barrier, client)
+        site.reconnect()
+        wait_enforced(cluster, barrier, client)

@@ -14,6 +14,7 @@
 #include "client/agent/limits.h"
 #include "client/agent/map/map.h"
 #include "client/lib/guard/limits.h"
+#include "proto/command/exposure.h"
 #include "proto/grant/identifiers.h"
 
 /* The variable has the process ID and then the descriptors, separated by spaces. */
@@ -165,6 +166,29 @@ bool handover_decode(struct slice bytes, struct handover_table *table)
         return false;
     *table = decoded;
     return true;
+}
+
+/* Returns true for a closing session outside the predecessor's own scope, which it has adopted or inherited from a
+ * process with another scope. The session's exposure has the wrong scope, and would keep it under a successor. */
+static bool is_outside_scope(const struct handover_table *table, const struct handover_session *session)
+{
+    return session->reason.len > 0 && !scope_overlaps(table->guard.scope, session->query.resource);
+}
+
+bool handover_is_within_scope(const struct handover_table *table, struct slice scope)
+{
+    struct handover_table rest = *table;
+    for (struct handover_binding binding; handover_binding_next(&rest.bindings, &binding);)
+        if (is_outside_scope(table, &binding.session))
+            return false;
+    for (struct handover_login login; handover_login_next(&rest.logins, &login);)
+        if (is_outside_scope(table, &login.session))
+            return false;
+    for (struct handover_program program; handover_program_next(&rest.programs, &program);)
+        for (struct handover_connection connection; handover_connection_next(&program.connections, &connection);)
+            if (is_outside_scope(table, &connection.session))
+                return false;
+    return !table->guard.is_scope_reduced && scope_covers(scope, table->guard.scope);
 }
 
 /* Reads and empties the file. Leaves `out` empty unless the file has a table that was written to it. */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "proto/command/exposure.h"
 
 #define CHECK_VARIABLE "LAPSE_HANDOVER_CHECK"
 #define RUNNING_PROGRAM "/proc/self/exe"
@@ -74,7 +75,20 @@ lapse_result successor_check_start(struct successor_check *check, const char *pr
     return lapse_ok();
 }
 
-lapse_result successor_check_poll(struct successor_check *check, const char *key, struct lapse_error *error)
+static lapse_result compare_scopes(struct slice scope, const char *output, struct lapse_error *error)
+{
+    const char *line = strstr(output, "\n" SUCCESSOR_SCOPE_PREFIX);
+    if (line == NULL)
+        return lapse_ok();
+    const char *patterns = line + strlen("\n" SUCCESSOR_SCOPE_PREFIX);
+    if (scope_covers(slice_of(patterns, strcspn(patterns, "\n")), scope))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the new point.scope does not cover the current one, %.*s",
+                      (int)scope.len, (const char *)scope.data);
+}
+
+lapse_result successor_check_poll(struct successor_check *check, const char *key, struct slice scope,
+                                  struct lapse_error *error)
 {
     char output[2 * SUCCESSOR_KEY_SIZE];
     int status = 0;
@@ -87,7 +101,8 @@ lapse_result successor_check_poll(struct successor_check *check, const char *key
     if (status != 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the check of the configuration has failed: %.*s",
                           (int)strcspn(output, "\n"), output);
-    return successor_compare_keys(key, slice_str(output), error);
+    const lapse_result result = successor_compare_keys(key, slice_str(output), error);
+    return lapse_is_ok(result) ? compare_scopes(scope, output, error) : result;
 }
 
 void successor_check_cancel(struct successor_check *check)

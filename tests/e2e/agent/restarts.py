@@ -87,8 +87,9 @@ class GatedLink(Link):
 class Site(contextlib.ExitStack):
     """A proxy and its agent, which has a scope of its own."""
 
-    def __init__(self, cluster, lease_ms=15000, settings=""):
+    def __init__(self, cluster, lease_ms=15000, settings="", release=AGENT):
         super().__init__()
+        self.release = release  # The executable that the next start or restart installs.
         self.cluster, self.name = cluster, f"site{next(NUMBERS)}"
         self.listener = self.enter_context(socket.create_server(("127.0.0.1", *free_ports(1))))
         self.link = self.enter_context(contextlib.closing(GatedLink(cluster.nodes[0])))
@@ -103,8 +104,11 @@ class Site(contextlib.ExitStack):
 
     def start(self):
         self.program.unlink(missing_ok=True)
-        self.program.symlink_to(AGENT)
+        self.program.symlink_to(self.release)
         self.agent.start()
+        self.wait_ready()
+
+    def wait_ready(self):
         eventually("the agent decides", lambda: fetch(self.agent.port, "/readyz")[0] == 200)
 
     def shut_down(self):
@@ -115,7 +119,7 @@ class Site(contextlib.ExitStack):
     def install(self, check="pass", start="pass"):
         self.program.unlink()
         self.program.write_text(
-            WRAPPER.format(python=sys.executable, agent=str(AGENT), gate=str(self.gate), check=check, start=start)
+            WRAPPER.format(python=sys.executable, agent=str(self.release), gate=str(self.gate), check=check, start=start)
         )
         self.program.chmod(0o755)
 
@@ -203,6 +207,10 @@ class Program(Site):
 
     def start(self):
         super().start()
+        self.reconnect()
+
+    def reconnect(self):
+        """Closes all connections, and opens a new stream."""
         while self.servers:
             self.servers.popitem()[1].close()
         stream = self.connect()

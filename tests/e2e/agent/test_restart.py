@@ -290,19 +290,34 @@ def test_G6_a_successor_without_a_lease_admits_nothing_and_extends_no_session(cl
             eventually("the agent logs the reason", lambda: "has not obtained a lease in time" in site.agent.log())
 
 
+def test_G11_a_restart_keeps_the_sessions_if_the_scope_grows(cluster):
+    with WebProxy(cluster) as site:
+        grant, added = site.grant(), cluster.request_active(resource=f"{site.name}-new/x")
+        client = site.open(grant)
+        site.configure({f"{site.name}/*": f"{site.name}-new/*\nscope = {site.name}/*"})
+        site.restart("kept_sessions=1 ")
+        site.open(added)
+        assert_supervised(cluster, grant, client)
+
+
 def test_G5_a_session_outside_the_new_scope_keeps_its_exposure_if_it_is_not_closed(cluster):
     with Program(cluster) as site:
-        grant = site.grant()
+        grant, original = site.grant(), site.config.read_text()
         client = site.open(grant)
         site.obeys.clear()
-        site.configure({f"{site.name}/*": "elsewhere/*"})
+        with site.restarting("between"):  # The predecessor has already checked the configuration.
+            site.configure({f"{site.name}/*": "elsewhere/*"})
+        eventually("the successor refuses the table", lambda: "removed from point.scope" in site.agent.log())
+        site.wait_ready()
+        barrier = commit(cluster, "revoke", grant.id)
+        wait_failed(cluster, barrier, client)
+        site.config.write_text(original)
         site.restart()
-        eventually(
-            "the successor reports the failure", lambda: any(each.session.id for each in cluster.exposures(site.name))
-        )
-        wait_failed(cluster, commit(cluster, "revoke", grant.id), client)
-        site.obeys.set()
-        eventually("the session is closed", lambda: is_closed(client))
+        # This barrier completes after the successor's first reports.
+        cluster.lapse("operator", "revoke", site.grant().id, "--reason", "laptop lost", code=None)
+        wait_failed(cluster, barrier, client)
+        site.reconnect()
+        wait_enforced(cluster, barrier, client)
 
 
 def test_G5_an_unreported_abandoned_session_outside_the_new_scope_keeps_its_exposure(cluster):
@@ -312,10 +327,10 @@ def test_G5_an_unreported_abandoned_session_outside_the_new_scope_keeps_its_expo
         site.link.forwards.clear()
         barrier = commit(cluster, "revoke", grant.id)
         wait_failed(cluster, barrier, client)  # The lease has expired, so the agent has abandoned the session.
-        site.configure({f"{site.name}/*": f"{site.name}-new/*"})
         with site.restarting("between"):
-            pass
-        eventually("the restart is complete", lambda: "kept_sessions=" in site.agent.log())
+            site.configure({f"{site.name}/*": f"{site.name}-new/*"})
+        eventually("the successor refuses the table", lambda: "removed from point.scope" in site.agent.log())
+        site.wait_ready()
         other = cluster.request_active(resource=f"{site.name}-new/x")
         # This barrier completes after the successor's first reports.
         cluster.lapse("operator", "revoke", other.id, "--reason", "laptop lost", code=None)
@@ -387,6 +402,7 @@ def test_G11_the_agent_keeps_running_if_its_successor_is_unusable(cluster):
             ("lease-ms", "unknown", "the check of the configuration has failed"),
             ("id = ", "id = other-", "differ in point.id"),
             ("ports = ", "ports = 1, ", "differ in connections.ports"),
+            (f"{site.name}/*", f"{site.name}/wiki/*", "point.scope does not cover"),
             ("-state", "-other", "differ in point.state-directory"),
             (f":{site.agent.port}", ":1", "differ in http.listen"),
         ):

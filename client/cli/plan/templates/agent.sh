@@ -28,7 +28,7 @@ step_prepare() {
 startup_settings() { awk '/^\[/ { is_live = /^\[(map |log\])/ } !is_live && /^[^#;[]/' "$1"; }
 list_scope() { sed -nE 's/^\s*scope\s*=\s*//p' "$1" | sort; }
 
-suggest_restart() { echo "$part has $1. A restart closes its sessions if a listener or a port has changed, so run this at a suitable time: systemctl restart lapse-agent"; }
+suggest_restart() { echo "$part has $1. A restart closes its sessions if a listener or a port has changed, or if its scope is narrower, so run this at a suitable time: systemctl restart lapse-agent"; }
 
 step_certificate() {
   install_ca_file
