@@ -70,6 +70,23 @@ class WrongClocks(unittest.TestCase):
             self.assertAlmostEqual(cluster.slow_s(), HOUR_S, delta=10)
             cluster.assert_one_history()
 
+    def test_G7_no_enforcer_can_watch_while_the_time_is_unverified(self):
+        with Machines(nodes=1) as cluster:
+            roles = "enforcer", "approver", "operator", "auditor"
+            cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), *roles, "--yes")
+            grant = cluster.request_active()
+            cluster.reboot("-1d")
+            self.assertFalse(cluster.check().allowed)
+            with self.assertRaises(grpc.RpcError) as refused:
+                next(cluster.watch("dev2", snapshot=True))
+            self.assertEqual(refused.exception.code(), grpc.StatusCode.UNAVAILABLE)
+            for user in "operator", "auditor", "oncall", "dev1":
+                self.assertIn(grant.id, cluster.output(user, "watch", "--snapshot", "--limit", "0", "--output", "json"))
+
+            set_clock(cluster.clock, "+0")
+            eventually("the grant allows access again", lambda: cluster.check().allowed)
+            self.assertTrue(next(cluster.watch("dev2")).HasField("created"))
+
     def test_G3_never_late_an_outage_counts_in_full_if_cluster_time_was_ahead(self):
         with Machines() as cluster:
             cluster.reboot("+2h")

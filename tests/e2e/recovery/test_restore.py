@@ -75,6 +75,27 @@ class Restore(unittest.TestCase):
         cluster.lapse("operator", *attestation)
         self.assertEqual(len(cluster.call("operator", "Enforcement", "ListExposures").exposures), 0)
 
+    def test_G7_no_enforcer_can_watch_a_restored_cluster_until_it_is_open(self):
+        with Cluster(nodes=1) as cluster:
+            cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "enforcer", "operator", "--yes")
+            grant, backup, (node,) = cluster.request_active(), cluster.dir / "lapse.backup", cluster.nodes
+            cluster.lapse("operator", "cluster", "backup", backup)
+            node.kill()
+            shutil.rmtree(node.dir)
+            target = "--node-id", 1, "--address", f"127.0.0.1:{node.peer_port}", "--data-dir", node.dir
+            run(LAPSED, "restore", "--from", backup, *target, "--keep-grants")
+            node.start()
+            cluster.wait_ready()
+            for user, code in ("dev2", grpc.StatusCode.UNAVAILABLE), ("proxy1", grpc.StatusCode.FAILED_PRECONDITION):
+                with self.assertRaises(grpc.RpcError) as refused:
+                    next(cluster.watch(user, snapshot=True))
+                self.assertEqual(refused.exception.code(), code)
+                self.assertIn("lapse cluster open", refused.exception.details())
+            snapshot = "watch", "--snapshot", "--limit", "0", "--output", "json"
+            self.assertIn(grant.id, cluster.output("operator", *snapshot))
+            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--unsigned")
+            self.assertIn(grant.id, cluster.output("dev2", *snapshot))
+
     def test_G10_restorable_from_a_backup_on_new_machines(self):
         with Cluster() as cluster:
             grant = cluster.request_active()
