@@ -74,7 +74,8 @@ static bool may_be_resolved(const struct lapse_barrier_view *view)
 
 static bool is_passed_session(const struct lapse_exposure *exposure)
 {
-    return strcmp(exposure->reason, EXPOSURE_REASON_RESTARTING) == 0;
+    return strcmp(exposure->reason, EXPOSURE_REASON_RESTARTING) == 0 ||
+           strcmp(exposure->reason, EXPOSURE_REASON_PRESENTER) == 0;
 }
 
 /* Returns true if each exposure may stem from an agent that was restarting at the time of the command. The cluster

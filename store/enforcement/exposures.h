@@ -43,6 +43,8 @@ void exposure_resolve(struct apply *apply, uint32_t i, enum resolution resolutio
 void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *successor, const char *reason);
 /* Returns true if the cluster or the principal has reached its limit on exposures. */
 bool exposures_are_full(const struct store *store, struct slice principal);
+/* Returns true if the cluster or the principal has reached half of that limit. */
+bool exposures_are_half_full(const struct store *store, struct slice principal);
 /* Assigns the ID and emits EXPOSURE_OPENED. If the limit on exposures is reached, merges the exposure into one with a
  * wider scope (E6). TRUNCATED and UNCONFIRMED exposures are never merged. */
 void exposure_open(struct apply *apply, const struct exposure *exposure);

@@ -14,7 +14,7 @@ from tests.e2e.agent.restarts import AGENT, Program, WebProxy, is_closed
 from tests.e2e.agent.test_restart import assert_supervised, commit, wait_enforced, wait_failed
 from tests.support import harness
 from tests.support.harness import BUILD, Cluster, eventually, free_ports
-from tests.support.proxies import Process, fetch, replace
+from tests.support.proxies import Process, fetch
 
 pytestmark = pytest.mark.external
 
@@ -101,8 +101,7 @@ def test_the_previous_agent_resolves_the_exposure_of_an_agent_that_stopped_witho
 
 
 def restart_as(site, release, message="kept_sessions="):
-    site.release = release
-    site.install()
+    site.install_release(release)
     site.restart(message)
 
 
@@ -133,20 +132,21 @@ def test_G5_an_upgrade_refuses_a_table_with_is_scope_reduced(cluster, previous_a
         grant = site.grant()
         client = site.open(grant)
         site.configure({"scope = elsewhere/*\n": ""})
-        with site.restarting("taking_over"):  # Without a snapshot, the previous release does not clear the flag.
-            restart_as(site, AGENT, "removed from point.scope")
+        site.link.connects.clear()  # Without a snapshot, the previous release does not clear the flag.
+        site.restart("listening for checks")
+        restart_as(site, AGENT, "removed from point.scope")
         eventually("the successor resets the connection", lambda: is_closed(client))
 
 
 def test_G5_an_upgrade_keeps_the_exposure_of_a_session_from_a_removed_pattern(cluster, previous_agent):
     with Program(cluster, release=previous_agent) as site:
-        grant, original = site.grant(), site.config.read_text()
+        grant = site.grant()
         client = site.open(grant)
         site.obeys.clear()
         site.configure({f"{site.name}/*": "elsewhere/*"})
         site.restart()
         eventually("the agent reports the failure", lambda: any(e.session.id for e in cluster.exposures(site.name)))
-        site.config.write_text(replace(original, {"lease-ms": "scope = elsewhere/*\nlease-ms"}))
+        site.configure({"elsewhere/*": f"elsewhere/*\nscope = {site.name}/*"})
         restart_as(site, AGENT, "listening for checks")
         site.wait_ready()
         # This barrier completes after the successor's first reports.
@@ -154,4 +154,15 @@ def test_G5_an_upgrade_keeps_the_exposure_of_a_session_from_a_removed_pattern(cl
         barrier = commit(cluster, "revoke", grant.id)
         wait_failed(cluster, barrier, client)
         site.reconnect()
+        wait_enforced(cluster, barrier, client)
+
+
+def test_G5_a_previous_node_fails_only_the_lock_of_a_presenter_at_a_restarting_agent(cluster):
+    with WebProxy(cluster) as site:
+        presenter = f"{harness.spiffe_id('oncall')}-{site.name}"
+        client = site.open(site.grant(), spiffe_id=presenter)
+        with site.restarting("between"):
+            cluster.lapse("operator", "offboard", f"user:leaver-{site.name}", "--reason", "left", "--yes")
+            barrier = commit(cluster, "lock", "subject", presenter, "--yes")
+            wait_failed(cluster, barrier, client)
         wait_enforced(cluster, barrier, client)

@@ -89,7 +89,7 @@ class Site(contextlib.ExitStack):
 
     def __init__(self, cluster, lease_ms=15000, settings="", release=AGENT):
         super().__init__()
-        self.release = release  # The executable that the next start or restart installs.
+        self.release = release
         self.cluster, self.name = cluster, f"site{next(NUMBERS)}"
         self.listener = self.enter_context(socket.create_server(("127.0.0.1", *free_ports(1))))
         self.link = self.enter_context(contextlib.closing(GatedLink(cluster.nodes[0])))
@@ -102,9 +102,12 @@ class Site(contextlib.ExitStack):
         self.callback(self.shut_down)
         self.start()
 
-    def start(self):
+    def install_release(self, release):
         self.program.unlink(missing_ok=True)
-        self.program.symlink_to(self.release)
+        self.program.symlink_to(release)
+
+    def start(self):
+        self.install_release(self.release)
         self.agent.start()
         self.wait_ready()
 
@@ -119,7 +122,7 @@ class Site(contextlib.ExitStack):
     def install(self, check="pass", start="pass"):
         self.program.unlink()
         self.program.write_text(
-            WRAPPER.format(python=sys.executable, agent=str(self.release), gate=str(self.gate), check=check, start=start)
+            WRAPPER.format(python=sys.executable, agent=str(AGENT), gate=str(self.gate), check=check, start=start)
         )
         self.program.chmod(0o755)
 

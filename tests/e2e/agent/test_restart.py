@@ -259,13 +259,31 @@ def test_G5_a_lock_on_the_presenter_of_another_users_grant_waits_for_the_success
     with WebProxy(cluster) as site:
         grant, presenter = site.grant(), f"{spiffe_id('dev2')}-{site.name}"
         bystander = site.open(grant)
-        for _ in range(n_sessions - 1):
-            site.open(grant, spiffe_id=spiffe_id("oncall"))
+        for number in range(n_sessions - 1):
+            site.open(grant, spiffe_id=f"{spiffe_id('oncall')}-{number}")
         client = site.open(grant, spiffe_id=presenter)
         with site.restarting("between"):
             barrier = commit(cluster, "lock", "subject", presenter, "--yes")
             # A slow cluster makes the predecessor close the session instead.
             eventually("the barrier is complete", lambda: poll(cluster, barrier, client) != 4)
+        wait_enforced(cluster, barrier, client)
+        eventually("all exposures are resolved", lambda: not cluster.exposures(site.name))
+        assert not is_closed(bystander)
+
+
+def test_G5_a_restarting_agent_reports_a_presenter_once_and_fails_no_unrelated_offboarding(cluster):
+    with WebProxy(cluster) as site:
+        grants, presenter = [site.grant() for _ in range(3)], f"{spiffe_id('oncall')}-{site.name}"
+        bystander = site.open(grants[0])
+        *_, client = [site.open(grant, spiffe_id=presenter) for grant in grants * 50]
+        with site.restarting("between"):
+            assert len(cluster.exposures(site.name)) == 2
+            assert f"sessions of user:oncall-{site.name}" in cluster.output(
+                "operator", "exposures", "--point", site.name
+            )
+            cluster.lapse("operator", "offboard", f"user:leaver-{site.name}", "--reason", "left", "--yes")
+            barrier = commit(cluster, "lock", "subject", presenter, "--yes")
+            wait_failed(cluster, barrier, client)
         wait_enforced(cluster, barrier, client)
         eventually("all exposures are resolved", lambda: not cluster.exposures(site.name))
         assert not is_closed(bystander)
@@ -302,7 +320,7 @@ def test_G11_a_restart_keeps_the_sessions_if_the_scope_grows(cluster):
 
 def test_G5_a_session_outside_the_new_scope_keeps_its_exposure_if_it_is_not_closed(cluster):
     with Program(cluster) as site:
-        grant, original = site.grant(), site.config.read_text()
+        grant = site.grant()
         client = site.open(grant)
         site.obeys.clear()
         with site.restarting("between"):  # The predecessor has already checked the configuration.
@@ -311,7 +329,7 @@ def test_G5_a_session_outside_the_new_scope_keeps_its_exposure_if_it_is_not_clos
         site.wait_ready()
         barrier = commit(cluster, "revoke", grant.id)
         wait_failed(cluster, barrier, client)
-        site.config.write_text(original)
+        site.configure({"elsewhere/*": f"elsewhere/*\nscope = {site.name}/*"})
         site.restart()
         # This barrier completes after the successor's first reports.
         cluster.lapse("operator", "revoke", site.grant().id, "--reason", "laptop lost", code=None)

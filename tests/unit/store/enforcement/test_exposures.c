@@ -3,8 +3,10 @@
 
 #include "base/check.h"
 #include "proto/command/epoch.h"
+#include "proto/command/exposure_reasons.h"
 #include "proto/command/levels.h"
 #include "proto/grant/lock.h"
+#include "proto/model.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
 #include "store/point_locks.h"
@@ -811,6 +813,50 @@ Test(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals)
     points_finish(store);
 }
 
+/* Lets `n_agents` agents deregister with `n_sessions` reported sessions each, and then lets their successors report.
+ * Returns the number of exposures that remain. */
+static uint32_t restart_fleet(uint32_t level, uint32_t n_agents, uint32_t n_sessions)
+{
+    struct unverified_session sessions[128];
+    char id[32];
+    fixture_use_level(level);
+    struct store *store = new_store(TERMINATION_ALWAYS);
+    const struct unverified_session model = fixture_unverified(0, 1);
+    for (uint32_t i = 0; i < n_sessions; i++)
+        sessions[i] = (struct unverified_session){.id = fixture_random_id(1 + i), .grants = model.grants};
+    struct buf grants;
+    buf_init(&grants, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&grants);
+    exposed_grant_put(&writer, FIELD_EXPOSURE_REPORT_OPEN_GRANTS, &(struct exposed_grant){fixture_id(1)});
+    for (uint64_t agent = 2; agent < 2 + n_agents; agent++) {
+        (void)snprintf(id, sizeof id, "agent-%u", (unsigned)agent);
+        must_apply(store, register_command(id, agent, TERMINATION_WHILE_RUNNING));
+        const struct exposure_report report = {2, store_revision(store), .open_grants = buf_slice(&grants)};
+        must_apply(store, fixture_report(agent, report, sessions, n_sessions));
+    }
+    for (uint64_t agent = 2; agent < 2 + n_agents; agent++)
+        must_apply(store, points_end(agent, POINT_END_LEFT_OPEN));
+    expect_eq(apply_and_confirm(store, revoke_command(1)) == OUTCOME_ENFORCED, false);
+    for (uint64_t agent = 2; agent < 2 + n_agents; agent++) {
+        (void)snprintf(id, sizeof id, "agent-%u", (unsigned)agent);
+        struct command command = register_command(id, n_agents + agent, TERMINATION_WHILE_RUNNING);
+        command.register_point.process = fixture_random_id(agent);
+        must_apply(store, command);
+        submit_report(store, n_agents + agent, 1, NULL);
+    }
+    const uint32_t n = store_exposures_open(store);
+    buf_free(&grants);
+    points_finish(store);
+    return n;
+}
+
+Test(store_exposures, E6_the_documented_number_of_agents_restarts_together_without_an_attestation)
+{
+    expect_eq(restart_fleet(LEVEL_FIFTH, 1000, 10), 0);
+    expect_eq(restart_fleet(LEVEL_OLDEST, 30, 128), 0);
+    expect_eq(restart_fleet(LEVEL_OLDEST, 60, 100), 1, "level 4 must merge as 1.0.0-rc.2 does");
+}
+
 /* --- Outcomes and selectors (E7) ---------------------------------------------------------------------------------- */
 
 Test(store_exposures, E7_success_is_final_and_any_other_outcome_is_evaluated_again)
@@ -879,6 +925,48 @@ Test(store_exposures, E7_each_selector_matches_only_the_access_that_it_covers)
                       "selector %d, variant %d", kind, variant);
             points_finish(store);
         }
+}
+
+/* Reports the sessions that user:dev1 has opened with its login and the grants of other subjects. */
+static struct store *store_with_presenter(uint32_t level)
+{
+    fixture_use_level(level);
+    struct store *store = store_with_logins();
+    submit_report(store, 1, 2,
+                  &(struct unverified_session){.id = fixture_random_id(1),
+                                               .presenter = S("user:dev1"),
+                                               .login_key = key(1),
+                                               .reason = S(EXPOSURE_REASON_PRESENTER)});
+    return store;
+}
+
+Test(store_exposures, E7_from_level_5_the_exposure_of_a_presenter_matches_only_the_commands_that_cover_it)
+{
+    for (int kind = 0; kind <= 6; kind++)
+        for (int variant = 0; variant < 4; variant++) {
+            const bool is_dev1 = variant & 1, is_fifth = variant & 2;
+            const bool covers_presenter = is_dev1 && (kind == 3 || kind == 4 || kind == 6);
+            struct store *store = store_with_presenter(is_fifth ? LEVEL_FIFTH : LEVEL_OLDEST);
+            expect_eq(apply_and_confirm(store, selecting_command(kind, is_dev1)),
+                      covers_presenter || !is_fifth ? OUTCOME_FAILED : OUTCOME_ENFORCED, "selector %d, variant %d",
+                      kind, variant);
+            points_finish(store);
+        }
+}
+
+Test(store_exposures, E7_no_attestation_for_a_subject_or_a_resource_resolves_the_exposure_of_a_presenter)
+{
+    const struct exposure_selector parts[] = {{.subject = S("user:dev1")},
+                                              {.subject = S("user:dev2")},
+                                              {.grant = fixture_id(2)},
+                                              {.resource = S("db/test/x")}};
+    struct store *store = store_with_presenter(LEVEL_FIFTH);
+    const uint64_t id = only_exposure(store).id;
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+        expect_eq(apply_for_code(store, fixture_attest(id, parts[i])), LAPSE_FAILED_PRECONDITION, "selector %zu", i);
+    must_apply(store, fixture_attest(id, EVERYTHING));
+    expect_eq(store_exposures_open(store), 0);
+    points_finish(store);
 }
 
 Test(store_exposures, E7_a_logout_does_not_cover_the_sessions_of_another_login)
