@@ -259,13 +259,31 @@ def test_G5_a_lock_on_the_presenter_of_another_users_grant_waits_for_the_success
     with WebProxy(cluster) as site:
         grant, presenter = site.grant(), f"{spiffe_id('dev2')}-{site.name}"
         bystander = site.open(grant)
-        for _ in range(n_sessions - 1):
-            site.open(grant, spiffe_id=spiffe_id("oncall"))
+        for number in range(n_sessions - 1):
+            site.open(grant, spiffe_id=f"{spiffe_id('oncall')}-{number}")
         client = site.open(grant, spiffe_id=presenter)
         with site.restarting("between"):
             barrier = commit(cluster, "lock", "subject", presenter, "--yes")
             # A slow cluster makes the predecessor close the session instead.
             eventually("the barrier is complete", lambda: poll(cluster, barrier, client) != 4)
+        wait_enforced(cluster, barrier, client)
+        eventually("all exposures are resolved", lambda: not cluster.exposures(site.name))
+        assert not is_closed(bystander)
+
+
+def test_G5_a_restarting_agent_reports_a_presenter_once_and_fails_no_unrelated_offboarding(cluster):
+    with WebProxy(cluster) as site:
+        grants, presenter = [site.grant() for _ in range(3)], f"{spiffe_id('oncall')}-{site.name}"
+        bystander = site.open(grants[0])
+        *_, client = [site.open(grant, spiffe_id=presenter) for grant in grants * 50]
+        with site.restarting("between"):
+            assert len(cluster.exposures(site.name)) == 2
+            assert f"sessions of user:oncall-{site.name}" in cluster.output(
+                "operator", "exposures", "--point", site.name
+            )
+            cluster.lapse("operator", "offboard", f"user:leaver-{site.name}", "--reason", "left", "--yes")
+            barrier = commit(cluster, "lock", "subject", presenter, "--yes")
+            wait_failed(cluster, barrier, client)
         wait_enforced(cluster, barrier, client)
         eventually("all exposures are resolved", lambda: not cluster.exposures(site.name))
         assert not is_closed(bystander)
@@ -290,19 +308,34 @@ def test_G6_a_successor_without_a_lease_admits_nothing_and_extends_no_session(cl
             eventually("the agent logs the reason", lambda: "has not obtained a lease in time" in site.agent.log())
 
 
+def test_G11_a_restart_keeps_the_sessions_if_the_scope_grows(cluster):
+    with WebProxy(cluster) as site:
+        grant, added = site.grant(), cluster.request_active(resource=f"{site.name}-new/x")
+        client = site.open(grant)
+        site.configure({f"{site.name}/*": f"{site.name}-new/*\nscope = {site.name}/*"})
+        site.restart("kept_sessions=1 ")
+        site.open(added)
+        assert_supervised(cluster, grant, client)
+
+
 def test_G5_a_session_outside_the_new_scope_keeps_its_exposure_if_it_is_not_closed(cluster):
     with Program(cluster) as site:
         grant = site.grant()
         client = site.open(grant)
         site.obeys.clear()
-        site.configure({f"{site.name}/*": "elsewhere/*"})
+        with site.restarting("between"):  # The predecessor has already checked the configuration.
+            site.configure({f"{site.name}/*": "elsewhere/*"})
+        eventually("the successor refuses the table", lambda: "removed from point.scope" in site.agent.log())
+        site.wait_ready()
+        barrier = commit(cluster, "revoke", grant.id)
+        wait_failed(cluster, barrier, client)
+        site.configure({"elsewhere/*": f"elsewhere/*\nscope = {site.name}/*"})
         site.restart()
-        eventually(
-            "the successor reports the failure", lambda: any(each.session.id for each in cluster.exposures(site.name))
-        )
-        wait_failed(cluster, commit(cluster, "revoke", grant.id), client)
-        site.obeys.set()
-        eventually("the session is closed", lambda: is_closed(client))
+        # This barrier completes after the successor's first reports.
+        cluster.lapse("operator", "revoke", site.grant().id, "--reason", "laptop lost", code=None)
+        wait_failed(cluster, barrier, client)
+        site.reconnect()
+        wait_enforced(cluster, barrier, client)
 
 
 def test_G5_an_unreported_abandoned_session_outside_the_new_scope_keeps_its_exposure(cluster):
@@ -312,10 +345,10 @@ def test_G5_an_unreported_abandoned_session_outside_the_new_scope_keeps_its_expo
         site.link.forwards.clear()
         barrier = commit(cluster, "revoke", grant.id)
         wait_failed(cluster, barrier, client)  # The lease has expired, so the agent has abandoned the session.
-        site.configure({f"{site.name}/*": f"{site.name}-new/*"})
         with site.restarting("between"):
-            pass
-        eventually("the restart is complete", lambda: "kept_sessions=" in site.agent.log())
+            site.configure({f"{site.name}/*": f"{site.name}-new/*"})
+        eventually("the successor refuses the table", lambda: "removed from point.scope" in site.agent.log())
+        site.wait_ready()
         other = cluster.request_active(resource=f"{site.name}-new/x")
         # This barrier completes after the successor's first reports.
         cluster.lapse("operator", "revoke", other.id, "--reason", "laptop lost", code=None)
@@ -387,6 +420,7 @@ def test_G11_the_agent_keeps_running_if_its_successor_is_unusable(cluster):
             ("lease-ms", "unknown", "the check of the configuration has failed"),
             ("id = ", "id = other-", "differ in point.id"),
             ("ports = ", "ports = 1, ", "differ in connections.ports"),
+            (f"{site.name}/*", f"{site.name}/wiki/*", "point.scope does not cover"),
             ("-state", "-other", "differ in point.state-directory"),
             (f":{site.agent.port}", ":1", "differ in http.listen"),
         ):
