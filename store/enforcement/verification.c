@@ -20,6 +20,10 @@ lapse_result verification_apply(struct apply *apply)
 {
     const struct selector selector = {.kind = SELECT_REVOKED, .filter = filter_of(apply->command)};
     const struct verification verification = {selector.filter.requester, selector.filter.policy};
+    /* The selected grants already count as revoked, but the enforcement points have not received their events. */
+    if (apply->store->bulk_revocations.n > 0)
+        return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE,
+                          "cannot verify revocations while a bulk revocation is in progress; retry in a moment");
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     apply->outcome->revision = apply->store->revision + 1;

@@ -72,7 +72,7 @@ struct store_digest digest_grant_ending(const struct grant_record *record, uint8
 struct store_digest digest_grant_use(const struct grant_record *record)
 {
     struct digest_message message;
-    if (record->times_used == 0)
+    if (record->times_used == 0 && u48_get(record->last_use_ms) == 0)
         return (struct store_digest){{0, 0}};
     start_grant_message(&message, record);
     digest_put(&message, &record->times_used, sizeof record->times_used);

@@ -92,7 +92,7 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     if (cli_given(cli, "dry-run") || (what == APPLY_SAME && (expected == 0 || expected == version))) {
         print_result(cli, name, cli_given(cli, "dry-run") ? would[what] : did[what], version);
         if (!cli_given(cli, "dry-run"))
-            *code = outcome_worst(*code, side_effects_verify(cli, policy_change_await(cli, policy, false), NULL, name));
+            *code = outcome_worst(*code, policy_change_await(cli, policy, false));
         return lapse_ok();
     }
     result = send_policy(cli, policy, &change, error);
@@ -101,10 +101,9 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, int 
     /* If the new version revokes grants, the response has the revision of that revocation. The policy's version is the
      * preceding revision. */
     print_result(cli, name, did[what], change.revision - (change.barrier.id != 0));
-    const bool has_barrier = change.barrier.id != 0 && side_effects_are_awaited(cli);
-    int own_code = has_barrier ? outcome_of_barrier(cli, change.barrier.id) : CLI_OK;
-    own_code = outcome_worst(own_code, policy_change_await(cli, policy, true));
-    *code = outcome_worst(*code, side_effects_verify(cli, own_code, NULL, name));
+    if (change.barrier.id != 0 && side_effects_are_awaited(cli))
+        *code = outcome_worst(*code, outcome_of_barrier(cli, change.barrier.id));
+    *code = outcome_worst(*code, policy_change_await(cli, policy, true));
     lapse_change_free(&change);
     return result;
 }
@@ -146,6 +145,9 @@ static int cmd_policy_apply(struct cli *cli)
             files.files[i].policy.source = slice_str(cli_text(cli, "source"));
         result = apply_one(cli, &files.files[i].policy, &code, &error);
     }
+    /* The scope is not limited to these policies, because one may have been the last basis of another's grants. */
+    if (lapse_is_ok(result) && !cli_given(cli, "dry-run"))
+        code = side_effects_verify(cli, code, NULL);
     if (lapse_is_ok(result))
         policy_change_print_losses(cli, stderr, losses);
     if (lapse_is_ok(result) && deny_review_report(&review) != CLI_OK && !cli_given(cli, "dry-run"))
@@ -335,8 +337,7 @@ static int cmd_policy_remove(struct cli *cli)
     json_decref(losses);
     if (!lapse_is_ok(result))
         return known_name_fail(cli, &cli_policies, &error);
-    /* The policy's own grants stay active, but it may have been the last basis of another policy's grants. */
-    return side_effects_verify(cli, side_effects_await(cli, &effects), NULL, NULL);
+    return side_effects_verify(cli, side_effects_await(cli, &effects), NULL);
 }
 
 static int cmd_policy_example(struct cli *cli)
@@ -413,7 +414,7 @@ const struct cli_command command_policy_apply = {
     .summary = "apply policies",
     .details = "Each policy replaces the policy with the same name, as its next version. All files are validated "
                "before the first is applied. A policy that differs from the current version only in its source is "
-               "skipped. The command waits until the sessions of the policy's revoked grants are terminated, and has "
+               "skipped. The command waits until the sessions of all revoked grants are terminated, and has "
                "the exit codes of `lapse revoke`. If an issuer omits the group of a new deny rule, the policy is "
                "applied, and the exit "
                "code is 9. Requires the operator role. lapse-policy(5) describes the file format.",

@@ -327,14 +327,14 @@ class ChangesAtLevel5(Changes):
         grant, _ = self.open_session("db/orders"), self.open_session("db/bystander")
         session = self.point.fail(grant, "the process does not exit")
         eventually("the exposure is committed", self.point.is_reported)
-        in_scope = [apply_policy("db"), self.put_command("db/*"), self.roles_command("dev2")]
+        in_scope = [apply_policy("db"), apply_policy("web"), self.put_command("db/*"), self.roles_command("dev2")]
         for command in in_scope:
             self.lapse(*command)  # The grant is still active.
         self.lapse("revoke", "--resource", "db/orders", "--until", "committed")
         for command in *in_scope, set_roles("dev1"):
             self.assertIn("--until committed", self.cluster.output("operator", *command, code=FAILED))
             self.lapse(*command, "--until", "committed")
-        self.lapse(*set_roles("dev2")), self.lapse(*apply_policy("web"))
+        self.lapse(*set_roles("dev2"))
         self.lapse("eligibility", "remove", "dev1", code=FAILED)
         self.lapse("policy", "remove", "web", code=FAILED)
         self.point.terminate(session)
@@ -366,6 +366,18 @@ class ChangesAtLevel5(Changes):
         self.lapse("lifecycle", "set", "--movers", 1)
         for _ in range(2):
             self.lapse(*strict, "--prune", code=INCOMPLETE)
+
+    def test_G5_narrowing_the_last_basis_of_another_policys_grant_reports_its_session(self):
+        def apply_policy(name, resource, **more):
+            rule = {"name": "all", "requesters": ["*"], "resources": [resource], **more}
+            return "policy", "apply", self.apply_command(name, policy=name, rules=[rule])[1]
+
+        self.lapse(*apply_policy("db", "db/*", eligibility="required")), self.lapse(*self.put_command("db/*"))
+        self.open_session("db/orders")
+        self.lose_point()
+        self.lapse(*apply_policy("legacy", "db/*")), self.lapse("eligibility", "remove", "dev1")
+        for _ in range(2):
+            self.lapse(*apply_policy("legacy", "web/*"), code=NOT_ENDED)
 
     def test_only_the_revoking_run_reports_a_check_only_point(self):
         with Point(self.cluster, "check-only", lease_ms=60000, ends="NOTHING"):

@@ -4,6 +4,7 @@ The routes are a direct connection, a proxy on the server's machine, a remote pr
 that proxy. The roles are those that `lapse cluster plan` generates."""
 
 import concurrent.futures
+import contextlib
 import hashlib
 import json
 import os
@@ -212,8 +213,9 @@ class Drivers(unittest.TestCase):
             with self.connect(route) as connection:
                 connection.execute("LISTEN events")
                 self.server.sql("SELECT pg_notify('events', n::text) FROM generate_series(1, 1000) n", "orders")
-                notifications = connection.notifies()
-                return [int(next(notifications).payload) for _ in range(1000)]
+                # From psycopg 3.2, the generator locks the connection until it is closed.
+                with contextlib.closing(connection.notifies()) as notifications:
+                    return [int(next(notifications).payload) for _ in range(1000)]
 
         self.assert_on_every_route(work, list(range(1, 1001)))
 

@@ -1104,6 +1104,18 @@ Test(store_exposures, E7_a_verification_covers_an_expired_grant_only_if_its_poli
     }
 }
 
+Test(store_exposures, a_verification_is_refused_until_a_bulk_revocation_has_emitted_its_events)
+{
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
+    for (uint64_t i = 0; i < 3000; i++)
+        activate_for(store, 10 + i, "user:dev3", "db/test/y");
+    must_apply(store, revocation_by((struct store_filter){.resource = S("db/*")}));
+    expect_eq(apply_for_code(store, verify_command("", "")), LAPSE_UNAVAILABLE);
+    advance_to(store, T0);
+    expect_eq(apply_and_confirm(store, verify_command("", "")), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
 Test(store_exposures, a_verification_requires_an_operator_and_valid_names)
 {
     struct store *store = new_store(TERMINATION_NONE);
