@@ -90,9 +90,9 @@ const struct core_op_spec core_ops[CORE_OPS] = {
     [CORE_WATCH_OPEN] = {core_subscriptions_open_watch, .quorum = true, .may_begin = core_may_subscribe},
     [CORE_GUARD_OPEN] = {core_subscriptions_open_guard, .quorum = true},
     [CORE_SECOND_STREAM_OPEN] = {core_subscriptions_open_second_stream, .quorum = true},
-    [CORE_SCAN] = {core_subscriptions_scan, .is_long = true, .is_snapshot = true, .may_begin = core_may_subscribe},
+    [CORE_SCAN] = {core_subscriptions_scan, .is_long = true, .is_snapshot = true, .may_begin = core_may_scan},
     [CORE_SCAN_LOCKS] = {core_subscriptions_scan_locks, .is_long = true, .is_snapshot = true,
-                         .may_begin = core_may_subscribe},
+                         .may_begin = core_may_scan},
 
     [CORE_STATUS] = {core_cluster_status},
     [CORE_ROLES] = {core_cluster_roles, .quorum = true, .stale = true, .roles = ROLE_OPERATOR | ROLE_AUDITOR,

@@ -25,9 +25,19 @@ static bool exceeds_free_memory(const struct memory_account *account, int64_t di
     return bytes > LIMIT_PRINCIPAL_MEMORY_MIN && bytes > (account->pool->size - account->pool->used) / divisor;
 }
 
+bool memory_account_is_large(const struct memory_account *account)
+{
+    return exceeds_free_memory(account, 4);
+}
+
+bool memory_account_is_exhausted(const struct memory_account *account)
+{
+    return exceeds_free_memory(account, 2);
+}
+
 lapse_result memory_account_check(const struct memory_account *account, struct lapse_error *error)
 {
-    if (!exceeds_free_memory(account, 2))
+    if (!memory_account_is_exhausted(account))
         return lapse_ok();
     return share_reject(error, SHARE_MEMORY, account->principal,
                         "its requests and unread responses occupy %" PRId64 " KiB. Retry when its other calls have "

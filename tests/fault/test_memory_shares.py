@@ -1,6 +1,8 @@
 """Tests that the memory which a client occupies at a node is charged to its principal, wherever that memory is."""
 
+import concurrent.futures
 import contextlib
+import itertools
 import pathlib
 import re
 import struct
@@ -11,7 +13,7 @@ import pytest
 from tests.fault import hostile as h
 from tests.fault.hostile import Cluster, Raw, eventually, frame, grpc, messages, principal
 from tests.support.floods import raise_descriptor_limit
-from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, refused
+from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, refused, services
 from tests.support.point import Point
 
 pytestmark = pytest.mark.no_sanitizer  # The node measures its memory, which a sanitizer multiplies.
@@ -114,6 +116,35 @@ class MemoryShares(unittest.TestCase):
                 eventually("a further point gets a lease", later.promised)
             self.assertIsNone(point.error)
             self.assertEqual(self.node.metric("lapse_point_registrations_total"), 2)
+
+
+def test_G8_the_snapshots_of_slow_watchers_wait_for_memory():
+    with Cluster(1, settings={"limits-memory-bytes": 256 * MIB}) as cluster:
+        (node,), labels = cluster.nodes, [{"key": f"key{n}", "value": "v" * 255} for n in range(16)]
+        terms = dict(resource="db/a", actions=["read"], justification="j" * 1024, duration_ms=600_000, labels=labels)
+        grants = {cluster.grants("dev2", "Request", **terms).grant.id for _ in range(60)}
+        # Without BDP probes, a client accepts only 64 KiB of each stream that it does not read.
+        options = [
+            ("grpc.use_local_subchannel_pool", 1),
+            ("grpc.http2.bdp_probe", 0),
+            ("grpc.http2.lookahead_bytes", 65536),
+        ]
+        request = messages("grants").WatchRequest(snapshot=True)
+
+        def watch():
+            cluster.channels.append(grpc.secure_channel(node.endpoint, cluster.pki.credentials("proxy1"), options))
+            stub = services("Grants").GrantsStub(cluster.channels[-1])
+            return [stub.Watch(request, timeout=WAIT_TIMEOUT_S) for _ in range(100)]
+
+        def read_snapshot(stream):
+            items = itertools.takewhile(lambda item: not item.HasField("snapshot_end"), stream)
+            return sorted(item.snapshot_grant.id for item in items if item.HasField("snapshot_grant"))
+
+        slow = [stream for _ in range(4) for stream in watch()]
+        eventually("the snapshots exceed the share", lambda: node.metric(REJECTIONS))
+        assert len(cluster.grants("auditor", "List", page_size=20).grants) == 20
+        with concurrent.futures.ThreadPoolExecutor(len(slow)) as pool:
+            assert all(snapshot == sorted(grants) for snapshot in pool.map(read_snapshot, slow))
 
 
 @pytest.mark.long
