@@ -1,5 +1,5 @@
 /* The usage of the replicated tables that fill over a cluster's life, because their entries do not expire or are
- * renewed. Call the function on the store's thread. */
+ * renewed, and that of one requester. Call the functions on the store's thread. */
 #ifndef LAPSE_STORE_LIMIT_USAGE_H
 #define LAPSE_STORE_LIMIT_USAGE_H
 
@@ -17,5 +17,7 @@ struct store_limit {
 
 /* Fills all rows, always in the same order. It takes a few binary searches for each issuer and SCIM client. */
 void store_list_limits(const struct store *store, struct store_limit limits[STORE_LIMITS]);
+/* Returns the size of the requester's stored grants, live and ended (store/state/requesters.h). */
+uint64_t store_requester_bytes(const struct store *store, struct slice requester);
 
 #endif

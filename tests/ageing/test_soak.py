@@ -22,7 +22,7 @@ import pytest
 
 from tests.ageing.clock import HOUR, MINUTE, Clock
 from tests.support.agent import Agent
-from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages, principal
+from tests.support.harness import BULK_REQUESTERS, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages, principal
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.external
@@ -34,6 +34,7 @@ DURATIONS_MS = 60_000, 300_000, 900_000, 1_800_000
 GROWTH_MAX = {"memory_mib": 0.05, "store_mib": 0.05, "files": 0.25, "threads": 0}
 SETTINGS = {
     **LONG_LEASES,
+    **BULK_REQUESTERS,
     "raft-election-timeout-ms": 60000,  # A step must not cause an election.
     "audit-keep-bytes": "256MiB",
     "audit-require-backup": "no",

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.support.harness import BUILD, ROOT, Cluster, eventually, principal, run
+from tests.support.harness import BUILD, BULK_REQUESTERS, ROOT, Cluster, eventually, principal, run
 
 pytestmark = [pytest.mark.external]
 
@@ -101,7 +101,7 @@ def write_until_snapshot(cluster):
 
 
 def test_a_cluster_with_one_arm64_node_has_one_history():
-    cluster = Cluster(settings={"raft-snapshot-bytes": "1MiB"})
+    cluster = Cluster(settings=BULK_REQUESTERS | {"raft-snapshot-bytes": "1MiB"})
     first, second, _ = cluster.nodes
     first.program = ARM64 / "node/lapsed"
     with cluster:

@@ -22,7 +22,7 @@ from tests.integrations.mcp import peers
 from tests.integrations.mcp.gateway import Gateway
 from tests.support import network
 from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
-from tests.support.harness import LAPSE, Cluster, free_ports
+from tests.support.harness import LAPSE, Cluster, free_ports, principal
 from tests.support.proxies import Process, shipped, write_nginx
 from tests.support.streams import Application
 
@@ -95,6 +95,8 @@ class Deployment:
         self.network = network.Network(3)
         places = list(self.network.places)
         self.cluster = self.create_cluster([(place.address, place.command) for place in places]).__enter__()
+        # A long run exceeds the quota. A prober has none, and the previous release would reject limits.bulk-requesters.
+        self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev1"), "requester", "prober", "--yes")
         self.dir = self.cluster.dir
         self.nodes = [Member(f"node{node.id}", "node", place, node) for node, place in zip(self.cluster.nodes, places)]
         self.database = self.create_database()

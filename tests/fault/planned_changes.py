@@ -14,7 +14,17 @@ from unittest import mock
 from tests.fault import long_log
 from tests.support import harness, network
 from tests.support.agent import Agent
-from tests.support.harness import BUILD, LAPSED, LONG_LEASES, Cluster, Node, eventually, free_ports, run
+from tests.support.harness import (
+    BUILD,
+    BULK_REQUESTERS,
+    LAPSED,
+    LONG_LEASES,
+    Cluster,
+    Node,
+    eventually,
+    free_ports,
+    run,
+)
 
 ANY_TARGET = "leader", "healthy", "faulty"
 # The targets of each command. The target of add-node is the new node.
@@ -139,6 +149,8 @@ class Site:
         self.model, self.previous_lapsed = model, previous_lapsed
         hosts = stack.enter_context(contextlib.closing(network.Network(len(model.nodes)))).places
         settings = {**LONG_LEASES, **long_log.NO_RATE_LIMITS}
+        if model.having("replaying"):  # In such a case, no node runs the previous release.
+            settings |= BULK_REQUESTERS
         self.cluster = cluster = Cluster(len(model.voters), settings=settings, places=[(h.address, ()) for h in hosts])
         for node, host in zip(cluster.nodes, hosts):
             self.place(node, host)

@@ -23,7 +23,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from tests.fault import request_variants as variants
 from tests.fault.request_client import CODES, Call, Connection, list_methods, parse_json_status
-from tests.support.harness import LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, eventually, run
+from tests.support.harness import BULK_REQUESTERS, LAPSED, LONG_LEASES, WAIT_TIMEOUT_S, eventually, run
 from tests.support.login_cluster import Issuer, LoginCluster
 from tests.support.point import Point
 from tests.support.request_examples import (
@@ -49,9 +49,8 @@ BYSTANDER = {"subject": "user:auditor", "resource": "db/orders", "action": "read
 
 @contextlib.contextmanager
 def open_sweep():
-    with Issuer() as issuer, LoginCluster(settings=LONG_LEASES) as cluster, contextlib.closing(
-        Sweep(cluster, issuer)
-    ) as sweep:
+    cluster = LoginCluster(settings=LONG_LEASES | BULK_REQUESTERS)
+    with Issuer() as issuer, cluster, contextlib.closing(Sweep(cluster, issuer)) as sweep:
         sweep.populate()
         yield sweep
 

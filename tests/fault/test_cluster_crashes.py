@@ -9,7 +9,7 @@ import unittest
 import pytest
 
 from tests.fault import long_log
-from tests.support.harness import Cluster, eventually, grpc, kill_at_once, message, principal, rounds
+from tests.support.harness import BULK_REQUESTERS, Cluster, eventually, grpc, kill_at_once, message, principal, rounds
 
 pytestmark = [pytest.mark.long, pytest.mark.no_sanitizer, pytest.mark.slow, pytest.mark.alone]
 
@@ -24,7 +24,7 @@ def measure_log(node):
 
 class ClusterCrashes(unittest.TestCase):
     def setUp(self):
-        self.cluster = cluster = self.enterContext(Cluster(settings=long_log.NO_RATE_LIMITS))
+        self.cluster = cluster = self.enterContext(Cluster(settings=long_log.NO_RATE_LIMITS | BULK_REQUESTERS))
         self.acknowledged = []
         long_log.approve_load_automatically(cluster)
         while (left := LOG_BYTES - measure_log(cluster.leader())) > 0:

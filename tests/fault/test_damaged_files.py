@@ -14,12 +14,13 @@ import signal
 import pytest
 
 from tests.support.audit_segments import start_with_small_segments
-from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message, principal
+from tests.support.harness import BULK_REQUESTERS, WAIT_TIMEOUT_S, Cluster, eventually, grpc, message, principal
 from tests.support.point import Point
 
 MARKER = b"order 4711"  # The justification of Cluster.request_active.
 SEGMENT_RECORDS = 500
 SETTINGS = {
+    **BULK_REQUESTERS,
     "raft-snapshot-bytes": "1MiB",
     "raft-segment-bytes": "4MiB",
     "raft-disk-reserve-bytes": "1MiB",

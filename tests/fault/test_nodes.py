@@ -16,7 +16,7 @@ import uuid
 import pytest
 
 from tests.fault.hostile import Cluster, Raw, eventually, grpc, messages, principal, run
-from tests.support.harness import LAPSED, LARGE_WRITES
+from tests.support.harness import BULK_REQUESTERS, LAPSED, LARGE_WRITES
 
 pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.slow]
 
@@ -242,6 +242,7 @@ class DiskFull(unittest.TestCase):
             self.skipTest("needs the right to mount a tmpfs")
         self.cluster = Cluster(
             settings={
+                **BULK_REQUESTERS,
                 "raft-snapshot-bytes": "4MiB",
                 "raft-segment-bytes": "4MiB",
                 "raft-disk-reserve-bytes": "4MiB",

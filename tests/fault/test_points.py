@@ -19,7 +19,7 @@ import pytest
 
 from tests.fault import hostile as h
 from tests.fault.hostile import Cluster, NormalUser, Raw, eventually, frame, grpc, grpc_message, messages, principal
-from tests.support.harness import LONG_LEASES, refused, rounds
+from tests.support.harness import BULK_REQUESTERS, LONG_LEASES, refused, rounds
 from tests.support.point import EVERY_LEVEL, Point
 
 pytestmark = [
@@ -141,6 +141,7 @@ class Points(unittest.TestCase):
             settings={
                 "limits-event-buffer-size": 20000,
                 **LONG_LEASES,
+                **BULK_REQUESTERS,
                 **({"limits-edge-threads": cls.edges} if cls.edges else {}),
             }
         )

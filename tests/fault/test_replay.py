@@ -7,7 +7,7 @@ import pytest
 
 from tests.fault import long_log
 from tests.fault.long_log import UNPACED
-from tests.support.harness import BUILD, Cluster, eventually
+from tests.support.harness import BUILD, BULK_REQUESTERS, Cluster, eventually
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -15,7 +15,9 @@ pytestmark = pytest.mark.no_sanitizer
 class Replay(unittest.TestCase):
     def setUp(self):
         """Leaves about 80 MiB of events only in the Raft log. A snapshot falls due after the queue has overflowed."""
-        self.cluster = cluster = Cluster(nodes=1, settings={**long_log.NO_RATE_LIMITS, "raft-snapshot-bytes": "30MiB"})
+        self.cluster = cluster = Cluster(
+            nodes=1, settings={**long_log.NO_RATE_LIMITS, **BULK_REQUESTERS, "raft-snapshot-bytes": "30MiB"}
+        )
         self.node, self.failing, self.hung = cluster.nodes[0], cluster.dir / "failing", cluster.dir / "hung"
         switches = f"FAILING_AUDIT={self.failing}", f"HUNG_AUDIT={self.hung}"
         self.node.place = ["env", f"LD_PRELOAD={BUILD}/tests/fault/libhung-disk.so", *switches]

@@ -4,12 +4,12 @@ import random
 import signal
 import time
 
-from tests.support.harness import LAPSE, LAPSED, Cluster, Node, eventually, run
+from tests.support.harness import BULK_REQUESTERS, LAPSE, LAPSED, Cluster, Node, eventually, run
 from tests.support.network import Network
 from tests.support.proxies import Process
 
 # Nodes that have missed changes often need a snapshot.
-SETTINGS = {"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB"}
+SETTINGS = {"raft-snapshot-bytes": "1MiB", "raft-segment-bytes": "4MiB", **BULK_REQUESTERS}
 FAULTS = []
 
 

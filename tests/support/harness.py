@@ -383,8 +383,10 @@ class Node:
 
 # Allows leases that are too long to expire during a test, even on a busy machine.
 LONG_LEASES = {"limits-lease-ms-max": 60000}
+# Exempts all users from the quota, which holds about 3,000 small grants or 190 of the largest. 1.0.0-rc.2 rejects it.
+BULK_REQUESTERS = {"limits-bulk-requesters": "user:*"}
 # Lets one requester write 1,000 of the largest grants per second, for a test that needs much data.
-LARGE_WRITES = {"limits-writes-per-second": 20_000}
+LARGE_WRITES = {"limits-writes-per-second": 20_000, **BULK_REQUESTERS}
 
 
 _issued = {}

@@ -289,17 +289,3 @@ def test_G11_a_burst_of_one_user_may_use_all_connections_of_a_session_client(sit
     with Flood() as burst:
         clients = [burst.send(route.port, route.encode(build_query("dev1"))) for _ in range(40)]
         assert {client.recv(12) for client in clients} == {b"HTTP/1.1 200"}
-
-
-def test_G8_a_requester_that_fills_the_cache_denies_no_other(site, stack):
-    cluster = site.cluster
-    agent = Agent(cluster, "small", cluster.nodes, point="lease-ms = 60000\ngrants-max = 4").start()
-    stack.callback(agent.stop, signal.SIGKILL)
-    agent.wait_for("NO_GRANT")
-    for number in range(5):
-        cluster.request_active(resource=f"db/t{number}")
-    access = {"resource": "db/other", "actions": ["read"], "justification": "order 4711", "duration_ms": 600_000}
-    request = cluster.grants("dev2", "Request", **access).grant
-    grant = cluster.grants("oncall", "Approve", grant_id=request.id).grant
-    assert agent.verdict(**build_query("dev2", "db/other", revision=grant.revision)) == "ALLOWS"
-    assert (agent.verdict("db/t3"), agent.verdict("db/t4")) == ("ALLOWS", "NO_GRANT")

@@ -17,7 +17,7 @@ import xml.etree.ElementTree
 
 import pytest
 
-from tests.support.harness import BUILD, ROOT, Cluster, eventually, run
+from tests.support.harness import BUILD, BULK_REQUESTERS, ROOT, Cluster, eventually, run
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.slow]
 
@@ -191,7 +191,7 @@ class ReportTest(unittest.TestCase):
         eventually("the workload runs", lambda: cluster.grants("operator", "List", filter=revoked).grants)
 
     def test_a_running_cluster_loses_its_leader_without_harm(self):
-        with Cluster() as cluster:
+        with Cluster(settings=BULK_REQUESTERS) as cluster:
             leader = cluster.leader()
             process = self.start_on(
                 cluster, "--rate", "20", "--duration", "3s", "--lease", "12s", "--target-p99", "62s"
@@ -205,7 +205,7 @@ class ReportTest(unittest.TestCase):
             self.assertEqual(cluster.output("operator", "exposures", "--output", "id"), "")
 
     def test_an_outage_counts_wrong_denials_and_delays_every_revocation_that_was_due(self):
-        with Cluster() as cluster:
+        with Cluster(settings=BULK_REQUESTERS) as cluster:
             process = self.start_on(cluster, "--rate", "20", "--duration", "6s", "--lease", "1s")
             for node in cluster.nodes:
                 node.pause()
@@ -222,7 +222,7 @@ class ReportTest(unittest.TestCase):
             self.assertIn("The slowest incident started at", self.page)
 
     def test_an_incident_is_labelled_with_the_node_that_the_cluster_reports(self):
-        with Cluster() as cluster:
+        with Cluster(settings=BULK_REQUESTERS) as cluster:
             victim, bystander, _ = cluster.nodes
             process = self.start_on(cluster, "--rate", "20", "--duration", "10s", "--lease", "12s")
             self.wait_for_revocations(cluster)
@@ -240,7 +240,7 @@ class ReportTest(unittest.TestCase):
             self.assertEqual([name for name in {*row, *incidents[0]} if f"`{name}`" not in schema], [])
 
     def test_a_pause_of_the_benchmark_is_no_node_failure_and_a_missed_target_fails(self):
-        with Cluster() as cluster:
+        with Cluster(settings=BULK_REQUESTERS) as cluster:
             process = self.start_on(
                 cluster, "--rate", "20", "--duration", "8s", "--lease", "12s", "--target-p99", "1ms"
             )

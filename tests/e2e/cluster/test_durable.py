@@ -13,7 +13,7 @@ import uuid
 
 import pytest
 
-from tests.support.harness import Cluster, eventually, grpc, is_sanitized, messages, principal, rounds
+from tests.support.harness import BULK_REQUESTERS, Cluster, eventually, grpc, is_sanitized, messages, principal, rounds
 
 pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.slow]
 
@@ -94,7 +94,7 @@ class Durable(unittest.TestCase):
                 self.assertLessEqual(response.grant.revision, revision)
 
     def test_G1_durable_and_G2_one_history_through_kill_9(self):
-        with Cluster() as cluster:
+        with Cluster(settings=BULK_REQUESTERS) as cluster:
             writers = [Writer(cluster, seed) for seed in range(WRITERS)]
             for writer in writers:
                 writer.start()

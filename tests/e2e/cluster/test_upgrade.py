@@ -11,7 +11,17 @@ import unittest
 
 import pytest
 
-from tests.support.harness import BUILD, LAPSED, LONG_LEASES, Cluster, eventually, grpc, principal, refused
+from tests.support.harness import (
+    BUILD,
+    BULK_REQUESTERS,
+    LAPSED,
+    LONG_LEASES,
+    Cluster,
+    eventually,
+    grpc,
+    principal,
+    refused,
+)
 from tests.support.probe import Probe
 
 NEXT = BUILD / "tests" / "next" / "lapsed-next"
@@ -73,7 +83,7 @@ def note(cluster, node):
 
 class Upgrade(unittest.TestCase):
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(settings=LONG_LEASES))
+        self.cluster = self.enterContext(Cluster(settings=LONG_LEASES | BULK_REQUESTERS))
         self.level = self.levels()[0]
 
     def start(self, node, *users):

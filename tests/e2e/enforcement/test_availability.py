@@ -8,7 +8,16 @@ import uuid
 
 import pytest
 
-from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages, principal, rounds
+from tests.support.harness import (
+    BULK_REQUESTERS,
+    LONG_LEASES,
+    WAIT_TIMEOUT_S,
+    Cluster,
+    eventually,
+    messages,
+    principal,
+    rounds,
+)
 from tests.support.probe import WithProbes, watch
 from tests.support.subscriber import Link
 
@@ -18,7 +27,7 @@ LEASE_S = 12  # Long enough for a busy machine.
 class WithLink(WithProbes):
     def make_cluster(self):
         # With a single node, the guard cannot move to a node that is nearer.
-        cluster = Cluster(nodes=1, settings=LONG_LEASES | {"limits-writes-per-second": 100_000})
+        cluster = Cluster(nodes=1, settings=LONG_LEASES | BULK_REQUESTERS | {"limits-writes-per-second": 100_000})
         self.link = self.enterContext(contextlib.closing(Link(cluster.nodes[0])))
         cluster.settings["listen-advertise-client"] = self.link.endpoint
         return cluster

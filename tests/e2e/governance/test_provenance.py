@@ -10,7 +10,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import Cluster, grpc, messages, principal
+from tests.support.harness import BULK_REQUESTERS, Cluster, grpc, messages, principal
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -25,7 +25,7 @@ class Provenance(unittest.TestCase):
     def setUpClass(cls):
         # A leader that blocks for longer than this timeout loses leadership. A leader that only waits for a CPU does
         # not.
-        cls.cluster = Cluster(settings={"raft-election-timeout-ms": 5000})
+        cls.cluster = Cluster(settings=BULK_REQUESTERS | {"raft-election-timeout-ms": 5000})
         cls.cluster.__enter__()
 
     @classmethod

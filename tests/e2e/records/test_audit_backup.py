@@ -11,7 +11,19 @@ import pytest
 
 from tests.support import documents
 from tests.support.audit_segments import read_oldest_revision, start_with_small_segments
-from tests.support.harness import BUILD, LAPSE, LAPSED, LARGE_WRITES, Cluster, eventually, grpc, principal, refused, run
+from tests.support.harness import (
+    BUILD,
+    BULK_REQUESTERS,
+    LAPSE,
+    LAPSED,
+    LARGE_WRITES,
+    Cluster,
+    eventually,
+    grpc,
+    principal,
+    refused,
+    run,
+)
 
 METRIC = "lapse_last_audit_backup_timestamp_seconds"
 SEGMENT_RECORDS = 65536
@@ -158,7 +170,7 @@ class AuditBackup(unittest.TestCase):
 
     @pytest.mark.long
     def test_a_node_deletes_records_only_after_it_has_received_a_confirmation(self):
-        cluster, archive = self.start(settings={"audit-keep-bytes": 1})
+        cluster, archive = self.start(settings=BULK_REQUESTERS | {"audit-keep-bytes": 1})
         leader = cluster.leader()
 
         def write(number):

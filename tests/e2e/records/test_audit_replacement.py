@@ -9,9 +9,9 @@ import signal
 import sqlite3
 import unittest
 
-from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, principal, refused
+from tests.support.harness import BULK_REQUESTERS, WAIT_TIMEOUT_S, Cluster, eventually, grpc, principal, refused
 
-SMALL_SNAPSHOTS = {"raft-snapshot-bytes": "1MiB"}
+SMALL_SNAPSHOTS = {"raft-snapshot-bytes": "1MiB", **BULK_REQUESTERS}
 
 
 class Replacement(unittest.TestCase):

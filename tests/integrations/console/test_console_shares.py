@@ -14,7 +14,7 @@ import pytest
 from tests.fault.request_client import list_methods
 from tests.integrations.console.shared_console import Browser, SharedConsole
 from tests.support.floods import Flood, encode_request, raise_descriptor_limit
-from tests.support.harness import IS_LONG, ROOT, eventually, run
+from tests.support.harness import BULK_REQUESTERS, IS_LONG, ROOT, eventually, run
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -42,6 +42,7 @@ def list_routes(*sample):
 
 
 class ConsoleShares(SharedConsole):
+    cluster_options = {"settings": BULK_REQUESTERS}
     numbers = itertools.count()
 
     @classmethod

@@ -105,7 +105,9 @@ class Soak(unittest.TestCase):
         return counts
 
     def test_no_call_fails_and_no_server_is_left(self):
-        self.cluster = cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        self.cluster = cluster = self.enterContext(
+            Cluster(nodes=1, settings=LONG_LEASES | {"limits-bulk-requesters": AGENTS})
+        )
         self.started, files = cluster.dir / "started", (cluster.dir / "files").resolve()
         files.mkdir()
         (cluster.dir / "soak.yaml").write_text(

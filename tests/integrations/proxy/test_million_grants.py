@@ -8,7 +8,7 @@ import types
 import pytest
 
 from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
-from tests.support.harness import BUILD, Cluster, eventually
+from tests.support.harness import BUILD, BULK_REQUESTERS, Cluster, eventually
 from tests.integrations.common.postgres import Postgres, Session
 from tests.support.probe import WithProbes, watch
 
@@ -34,7 +34,7 @@ class MillionGrants(WithProbes):
     """One bystander is checked continuously by a guard whose scope has all grants. Another has a session at a proxy."""
 
     def make_cluster(self):
-        return Cluster()
+        return Cluster(settings=BULK_REQUESTERS)
 
     def setUp(self):
         super().setUp()

@@ -13,7 +13,17 @@ from selenium.webdriver.common.keys import Keys
 from tests.integrations.console.pages.attacker import AttackerPage
 from tests.integrations.console.pages.case import Accessible, Pages, write_policy
 from tests.integrations.console.pages.visitor import NARROW, WIDE, Visitor
-from tests.support.harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
+from tests.support.harness import (
+    BULK_REQUESTERS,
+    LAPSE,
+    LONG_LEASES,
+    ROOT,
+    eventually,
+    grpc,
+    messages,
+    principal,
+    refused,
+)
 from tests.support.login_cluster import Issuer, LoginCluster, Person, alone
 from tests.support.point import Point
 from tests.integrations.console.shared_console import SharedConsole
@@ -1003,7 +1013,7 @@ class Appearance(Pages):
         oncall.sees("1,000 decisions to make", "Approved")
 
     def test_ten_thousand_grants_render_as_fast_as_fifty(self):
-        cluster = self.cluster_of(1)
+        cluster = self.cluster_of(1, settings=BULK_REQUESTERS)
         cluster.output("operator", "policy", "apply", write_policy(cluster, MANY))
         self.request_many(cluster, 10_000, subjects=500)
         operator = self.visitor(cluster, "operator")
