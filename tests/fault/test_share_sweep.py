@@ -5,14 +5,17 @@ import itertools
 import pytest
 
 from tests.fault.flood import BEHAVIOURS
-from tests.fault.share_sweep import DIMENSIONS, Case, list_cases, list_targets, open_share_sweep
+from tests.fault.share_sweep import DIMENSIONS, NEWCOMER, ORDINARY, Case, list_cases, list_targets, open_share_sweep
 from tests.support import namespaces
 
 pytestmark = [
     pytest.mark.alone,
     pytest.mark.no_sanitizer,
     pytest.mark.isolated(by=namespaces.network_and_mounts),
-    pytest.mark.users({"proxy2": "workload/proxy2"}, roles={"proxy2": ["enforcer"]}),
+    pytest.mark.users(
+        {"proxy2": "workload/proxy2", ORDINARY: f"user/{ORDINARY}", NEWCOMER: f"user/{NEWCOMER}"},
+        roles={"proxy2": ["enforcer"], ORDINARY: ["requester"], NEWCOMER: ["requester"]},
+    ),
 ]
 
 SAMPLE = [
@@ -21,6 +24,7 @@ SAMPLE = [
     Case("Audit/Query", "read", "requester", "largest", "grpc", "duplicate", "small"),
     Case("Grants/Check", "reconnect", "requester", "smallest", "grpc", "duplicate", "small"),
     Case("Grants/Request", "read", "requester", "largest", "grpc", "distinct", "small"),
+    Case("Grants/Request", "read", "ordinary", "largest", "grpc", "distinct", "small"),
     Case("Grants/Revoke", "read", "locked", "largest", "grpc", "duplicate", "full"),
 ]
 
