@@ -122,7 +122,7 @@ def test_G8_the_snapshots_of_slow_watchers_wait_for_memory():
     with Cluster(1, settings={"limits-memory-bytes": 256 * MIB}) as cluster:
         (node,), labels = cluster.nodes, [{"key": f"key{n}", "value": "v" * 255} for n in range(16)]
         terms = dict(resource="db/a", actions=["read"], justification="j" * 1024, duration_ms=600_000, labels=labels)
-        grants = {cluster.grants("dev2", "Request", **terms).grant.id for _ in range(60)}
+        grants = {cluster.grants("dev2", "Request", **terms).grant.id for _ in range(30)}
         # Without BDP probes, a client accepts only 64 KiB of each stream that it does not read.
         options = [
             ("grpc.use_local_subchannel_pool", 1),

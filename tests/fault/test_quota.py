@@ -8,7 +8,7 @@ import pytest
 from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message, principal
 
 USERS = {name: f"user/{name}" for name in ("agent", "ci-7", "probe")}
-pytestmark = pytest.mark.users(USERS, roles=dict.fromkeys(USERS, ["requester"]) | {"probe": ["requester", "prober"]})
+pytestmark = pytest.mark.users(USERS, roles=dict.fromkeys(USERS, ["requester"]))
 
 LARGE = dict(justification="j" * 1024, labels=[dict(key=f"key{n}", value="v" * 250) for n in range(16)])
 QUOTA = range(185, 200)  # The number of LARGE grants in 1 MiB.
@@ -110,8 +110,8 @@ def test_operators_enforcers_probers_and_bulk_requesters_have_no_quota(cluster):
         cluster.settings["config"].write_text(f"[limits]\nbulk-requesters = {patterns}\n")
         cluster.nodes[0].process.send_signal(signal.SIGHUP)
 
-    cluster.lapse("operator", "cluster", "roles", "set", principal("proxy1"), "enforcer", "requester", "--yes")
-    for user in "operator", "proxy1", "probe":
+    for user, role in ("oncall", "operator"), ("proxy1", "enforcer"), ("probe", "prober"):
+        cluster.lapse("operator", "cluster", "roles", "set", principal(user), role, "requester", "--yes")
         assert fill(cluster, user) == QUOTA.stop
     assert request(cluster, "proxy1", **terms("mcp/tools", presenter={"subject": principal("probe")}))
     assert fill(cluster, "ci-7") in QUOTA

@@ -10,6 +10,7 @@ from tests.support import namespaces
 
 pytestmark = [
     pytest.mark.alone,
+    pytest.mark.slow,
     pytest.mark.no_sanitizer,
     pytest.mark.isolated(by=namespaces.network_and_mounts),
     pytest.mark.users(
