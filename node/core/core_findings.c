@@ -267,6 +267,7 @@ static const struct {
     [POINT_CANNOT_SERVE] = {FINDING_POINT_CANNOT_SERVE, FINDING_CRITICAL},
     [POINT_IS_UNKNOWN] = {FINDING_POINT_UNKNOWN, FINDING_WARNING},
     [POINT_IS_CHECK_ONLY] = {FINDING_POINT_CHECK_ONLY, FINDING_NOTICE},
+    [POINT_BLOCKS_RETENTION] = {FINDING_POINT_BLOCKS_RETENTION, FINDING_WARNING},
     /* The named certificates expire first, so they already have the highest severity of all. */
     [POINT_CERTIFICATE_IS_DUE] = {FINDING_CERTIFICATE_EXPIRING, FINDING_WARNING},
 };
@@ -288,6 +289,11 @@ static void add_point(struct findings *findings, enum point_condition condition,
     else if (condition == POINT_IS_CHECK_ONLY)
         findings_add(findings, kind, severity, culprit,
                      "%s is check-only and cannot terminate sessions, so revocations in its scope exit with code 7",
+                     culprit);
+    else if (condition == POINT_BLOCKS_RETENTION)
+        findings_add(findings, kind, severity, culprit,
+                     "%s confirms no revisions, so ended grants are not deleted and keep counting towards their "
+                     "requesters' quotas",
                      culprit);
     else if (contact->node_id == 0)
         findings_add(findings, kind, severity, culprit, "%s is silent, and is connected to no node", culprit);

@@ -66,6 +66,8 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
         "Restart the point. If it was removed on purpose, revoke the grants in its scope, and wait up to an hour."},
     [FINDING_POINT_CHECK_ONLY] = {"point_check_only", "point",
         "Let the point terminate sessions, or verify each revocation at the resource: docs/concepts/sessions.md"},
+    [FINDING_POINT_BLOCKS_RETENTION] = {"point_blocks_retention", "point",
+        "Terminate the sessions that the point cannot close (`lapse exposures`), or restart the point."},
     [FINDING_EXPOSURE_OPEN] = {"exposure_open", "exposure",
         "List the exposures with `lapse exposures`, and resolve them: " DOCS "exposures.md"},
     [FINDING_REVOCATION_PENDING] = {"revocation_pending", "revocation",

@@ -12,16 +12,23 @@ enum {
     REPORT_SCANNED = 1, /* The number of points in the slice, which keeps a report without entries from being empty. */
     REPORT_ENTRY = 2    /* Repeated: a point with a stream at the sender. */
 };
-enum { ENTRY_REVISION = 1, ENTRY_AGE_MS = 2, ENTRY_CERTIFICATE_EXPIRES_S = 3, ENTRY_PROBLEM = 4 };
+enum {
+    ENTRY_REVISION = 1,
+    ENTRY_AGE_MS = 2,
+    ENTRY_CERTIFICATE_EXPIRES_S = 3,
+    ENTRY_PROBLEM = 4,
+    ENTRY_BLOCKS_RETENTION = 5
+};
 
 struct point_record {
     uint64_t revision; /* The revision of the registration, which identifies the instance. */
     uint64_t node_id;  /* This and the next three members are those of struct point_contact. */
     int64_t contact_ms, certificate_expires_s;
-    char *problem;    /* NULL if there is none. */
-    int64_t added_ms; /* Reports about the point were ignored before this time. */
-    bool is_silent;   /* The last pass found the point silent. */
-    bool is_scanned;  /* The current pass has found the point in the store. */
+    char *problem;        /* NULL if there is none. */
+    int64_t added_ms;     /* Reports about the point were ignored before this time. */
+    int64_t confirmed_ms; /* The last contact at which the point did not block retention, or `added_ms`. */
+    bool is_silent;       /* The last pass found the point silent. */
+    bool is_scanned;      /* The current pass has found the point in the store. */
 };
 
 const char *point_state_name(enum contact_state state)
@@ -62,8 +69,10 @@ static struct point_record *find_record(const struct point_states *states, uint6
 static struct point_record create_record(const struct point_states_input *input, const struct point *point)
 {
     const int64_t age_ms = input->cluster_time_ms == 0 ? UINT32_MAX : input->cluster_time_ms - point->registered_ms;
-    return (struct point_record){
-        .revision = point->revision, .contact_ms = input->now_ms - max_i64(age_ms, 0), .added_ms = input->now_ms};
+    return (struct point_record){.revision = point->revision,
+                                 .contact_ms = input->now_ms - max_i64(age_ms, 0),
+                                 .added_ms = input->now_ms,
+                                 .confirmed_ms = input->now_ms};
 }
 
 static struct point_record *find_or_add_record(struct point_states *states, const struct point_states_input *input,
@@ -89,6 +98,8 @@ static void store_contact(struct point_record *record, const struct point_contac
     record->node_id = contact->node_id;
     record->contact_ms = contact->time_ms;
     record->certificate_expires_s = contact->certificate_expires_s;
+    if (!contact->blocks_retention)
+        record->confirmed_ms = contact->time_ms;
     if (slice_equal(slice_str(record->problem), slice_str(contact->problem)))
         return;
     free(record->problem);
@@ -97,7 +108,9 @@ static void store_contact(struct point_record *record, const struct point_contac
 
 static struct point_contact load_contact(const struct point_record *record)
 {
-    struct point_contact contact = {record->node_id, record->contact_ms, record->certificate_expires_s, ""};
+    struct point_contact contact = {.node_id = record->node_id,
+                                    .time_ms = record->contact_ms,
+                                    .certificate_expires_s = record->certificate_expires_s};
     CHECK(slice_to_cstr(slice_str(record->problem), contact.problem, sizeof contact.problem));
     return contact;
 }
@@ -179,6 +192,8 @@ static void count_point(struct point_tally *tally, const struct point_states_inp
         add_culprit(tally, POINT_CANNOT_SERVE, point, record);
     if (point->termination == TERMINATION_NONE)
         add_culprit(tally, POINT_IS_CHECK_ONLY, point, record);
+    if (record->contact_ms - record->confirmed_ms > POINT_STATES_UNCONFIRMED_MS)
+        add_culprit(tally, POINT_BLOCKS_RETENTION, point, record);
     if (record->certificate_expires_s != 0)
         add_culprit(tally, POINT_CERTIFICATE_IS_DUE, point, record);
 }
@@ -191,6 +206,7 @@ static void put_entry(struct wire_writer *writer, uint64_t revision, const struc
     wire_put_uint(writer, ENTRY_AGE_MS, (uint64_t)max_i64(now_ms - contact->time_ms, 0));
     wire_put_uint(writer, ENTRY_CERTIFICATE_EXPIRES_S, (uint64_t)contact->certificate_expires_s);
     wire_put_bytes(writer, ENTRY_PROBLEM, slice_str(contact->problem));
+    wire_put_uint(writer, ENTRY_BLOCKS_RETENTION, contact->blocks_retention);
     wire_end(writer, mark);
 }
 
@@ -280,8 +296,10 @@ static void receive_entry(struct point_states *states, uint64_t from, struct sli
             contact.certificate_expires_s = (int64_t)field.value;
         else if (field.number == ENTRY_PROBLEM && field.type == WIRE_BYTES && slice_is_text(field.bytes, false))
             is_valid &= slice_to_cstr(field.bytes, contact.problem, sizeof contact.problem);
+        else if (field.number == ENTRY_BLOCKS_RETENTION && is_number)
+            contact.blocks_retention = field.value != 0;
         else
-            is_valid &= field.number > ENTRY_PROBLEM;
+            is_valid &= field.number > ENTRY_BLOCKS_RETENTION;
     }
     if (is_valid && !reader.failed && record != NULL && is_current(record, &contact))
         store_contact(record, &contact);

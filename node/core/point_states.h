@@ -26,6 +26,8 @@
 #define POINT_STATES_PASS_MS 500
 /* A point that is still synchronizing this long after its registration counts as unable to serve. */
 #define POINT_STATES_SYNCHRONIZING_MS 60000
+/* Time for which a point may keep the store from removing ended grants. An idle point confirms only once a minute. */
+#define POINT_STATES_UNCONFIRMED_MS 180000
 /* Maximum size of a report. An entry has at most 40 bytes in addition to its problem. */
 #define POINT_STATES_REPORT_BYTES (POINT_STATES_SLICE * (LIMIT_POINT_PROBLEM + 48u))
 
@@ -37,6 +39,7 @@ struct point_contact {
     int64_t time_ms;
     int64_t certificate_expires_s; /* Unix time at which its certificate expires, if renewal is due; otherwise 0. */
     char problem[LIMIT_POINT_PROBLEM + 1]; /* Why the point cannot serve; empty if it reports no problem. */
+    bool blocks_retention;                 /* The point has not confirmed store_unsettled_revision. */
 };
 
 struct point_status {
@@ -50,6 +53,7 @@ enum point_condition {
     POINT_CANNOT_SERVE,
     POINT_IS_UNKNOWN,
     POINT_IS_CHECK_ONLY,
+    POINT_BLOCKS_RETENTION,
     POINT_CERTIFICATE_IS_DUE,
     POINT_CONDITIONS
 };

@@ -86,6 +86,8 @@ void lease_node_receive(struct lease_node *node, uint64_t from, uint64_t term, s
 
 /* Returns the owner of the instance's open stream, or NULL if the instance has no stream on this node. */
 void *lease_node_find_owner(const struct lease_node *node, struct random_id instance);
+/* Returns the highest revision that the instance has confirmed to this node as enforced, or 0. */
+uint64_t lease_node_find_enforced(const struct lease_node *node, struct random_id instance);
 /* Opens a stream for an instance whose registration this node has applied. An older stream of the instance on this node
  * is closed with LEASE_END_REPLACED. */
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us);

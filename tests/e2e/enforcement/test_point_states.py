@@ -2,7 +2,10 @@
 
 import json
 import signal
+import time
 import unittest
+
+import pytest
 
 from tests.support.agent import Agent
 from tests.support.harness import FAKETIME, LONG_LEASES, Cluster, eventually, principal
@@ -123,6 +126,22 @@ class Health(unittest.TestCase):
         self.enterContext(Point(cluster, "web", ends="NOTHING"))
         self.wait_for_finding("point_check_only", "point web")
         self.assertEqual(self.findings(cluster.nodes[0])["point_check_only", "point web"].severity, "notice")
+
+    @pytest.mark.long
+    def test_G8_a_point_that_confirms_nothing_is_named_and_an_idle_agent_is_not(self):
+        cluster = self.cluster = self.enterContext(Cluster(settings=LONG_LEASES))
+        agent = Agent(cluster, "idle", cluster.nodes[1:2], point="lease-ms = 60000").start()
+        self.addCleanup(agent.stop)
+        agent.wait_for("NO_GRANT")
+        stuck = self.enterContext(Point(cluster, "stuck", scope=["web/*"], lease_ms=60000))
+        stuck.acknowledges = False
+        cluster.grants("dev1", "Complete", grant_id=cluster.request_active(resource="other/a").id)
+        time.sleep(170)  # The finding needs three minutes (POINT_STATES_UNCONFIRMED_MS).
+        self.wait_for_finding("point_blocks_retention", "point stuck")
+        self.assertNotIn(("point_blocks_retention", "point idle"), self.findings(cluster.nodes[0]))
+        stuck.acknowledges = True
+        cluster.request_active(resource="web/a")
+        self.wait_for_finding("point_blocks_retention", "point stuck", False)
 
     def test_an_expired_role_is_reported_until_an_operator_decides(self):
         cluster = self.cluster = self.enterContext(Cluster(nodes=1))

@@ -20,6 +20,7 @@ static struct node {
     bool has_stream, receives_pings; /* These apply to all points. */
     int64_t contact_ms;
     const char *problem;
+    bool blocks_retention;
     bool sends_no_reports, is_down, lacks_quorum;
 } nodes[NODES];
 
@@ -54,6 +55,7 @@ static bool observe(void *arg, const struct point *point, struct point_contact *
     n_observations++;
     node->contact_ms = node->receives_pings ? now_ms : node->contact_ms;
     *contact = (struct point_contact){.node_id = (uint64_t)(node - nodes) + 1, .time_ms = node->contact_ms};
+    contact->blocks_retention = node->blocks_retention;
     CHECK(slice_to_cstr(slice_str(node->problem), contact->problem, sizeof contact->problem));
     return node->has_stream;
 }
@@ -167,6 +169,27 @@ Test(point_states, a_point_that_stays_in_contact_but_never_finishes_synchronizin
     expect_str_eq(culprits->named[0].id, "loading");
 }
 
+static void expect_blocking_points(uint32_t n)
+{
+    for (int i = 0; i < NODES; i++)
+        expect_eq(nodes[i].states.tally.with[POINT_BLOCKS_RETENTION].n, n, "node %d", i + 1);
+}
+
+Test(point_states, G8_every_node_names_a_point_that_blocks_retention_for_minutes)
+{
+    for (int round = 0; round < 2; round++) {
+        nodes[1].blocks_retention = true;
+        run_for(POINT_STATES_UNCONFIRMED_MS - LEASE_MS);
+        expect_blocking_points(0);
+        run_for(2 * LEASE_MS);
+        expect_blocking_points(1);
+        expect_str_eq(nodes[0].states.tally.with[POINT_BLOCKS_RETENTION].named[0].id, "edge-1");
+        nodes[1].blocks_retention = false;
+        run_for(LEASE_MS);
+        expect_blocking_points(0);
+    }
+}
+
 Test(point_states, a_point_is_unknown_while_a_node_that_may_serve_it_does_not_report)
 {
     nodes[1].sends_no_reports = true;
@@ -201,6 +224,7 @@ Test(point_states, G8_a_round_examines_one_slice_of_a_large_fleet)
     char longest[LIMIT_POINT_PROBLEM + 1] = "";
     memset(longest, 'x', LIMIT_POINT_PROBLEM);
     nodes[1].problem = longest;
+    nodes[1].blocks_retention = true;
     for (uint32_t i = 2; i <= 3 * POINT_STATES_SLICE; i++)
         register_point(i);
     for (int round = 0; round < 60; round++) {
