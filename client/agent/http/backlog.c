@@ -45,7 +45,8 @@ struct backlog_share *backlog_enter(struct backlog *backlog, const struct backlo
         HASH_ADD(hh, backlog->shares, key, sizeof key, share);
     } else if (share->n_checks + holdings_get(&backlog->by_channel, key.channel) >= channel->n_connections) {
         charge_excess(backlog, share, now_us);
-        if (!channel->allows_bursts || time_debts_is_exhausted(&backlog->bursts, debt_owner_of(share), now_us))
+        if (!channel->allows_bursts ||
+            time_debts_is_exhausted(&backlog->bursts, debt_owner_of(share), LIMIT_AGENT_BURST_MS, now_us))
             return NULL;
         share->n_excess++;
     }

@@ -9,7 +9,7 @@
 #define LAPSE_CLIENT_AGENT_HTTP_BACKLOG_H
 
 #include "base/holdings.h"
-#include "client/agent/http/time_debts.h"
+#include "base/time_debts.h"
 
 struct backlog_channel {
     const char *name;
