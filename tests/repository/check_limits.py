@@ -12,7 +12,7 @@ DIRECTORIES = "base", "net", "proto", "store", "raft", "node", "client", "bench"
 MACRO = re.compile(r"^(?:/\*((?:(?!\*/).)*)\*/\n)?#define (LIMIT_\w+) +([^\n]*)", re.M | re.S)
 VALUE = re.compile(r"(\d[\d,]*)(?: (\w+))? <!--(LIMIT_\w+)-->")
 SIZE_UNITS = {"": 1, "bytes": 1, "KiB": 1 << 10, "MiB": 1 << 20}
-TIME_UNITS = {"s": 1000, "minutes": 60_000, "hour": 3_600_000, "hours": 3_600_000, "days": 86_400_000}
+TIME_UNITS = {"ms": 1, "s": 1000, "minutes": 60_000, "hour": 3_600_000, "hours": 3_600_000, "days": 86_400_000}
 
 
 def evaluate(name, expressions):

@@ -125,10 +125,11 @@ static lapse_result check_capacity(const struct local_sessions *sessions, const 
                           "%s has reached the limit of %u sessions on this machine; a closed session counts while its "
                           "processes run, so terminate leftover processes",
                           subject, n);
-    if (sessions->n >= LIMIT_LOCAL_SESSIONS)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "this machine has reached the limit of %u open sessions",
-                          LIMIT_LOCAL_SESSIONS);
-    return lapse_ok();
+    if (sessions->n < LIMIT_LOCAL_SESSIONS)
+        return lapse_ok();
+    guard_note_overload(sessions->guard, "local sessions");
+    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "this machine has reached the limit of %u open sessions",
+                      LIMIT_LOCAL_SESSIONS);
 }
 
 static lapse_result open_client(struct local_sessions *sessions, const struct local_request *request, pid_t client,

@@ -4,10 +4,12 @@
  *                        hash(subject, "" below)
  *
  * All hashes are computed first and their buckets are prefetched, so that the CPU cache misses overlap. */
+#include "base/minmax.h"
 #include "client/lib/guard/guard_table.h"
+#include "client/lib/guard/limits.h"
 
-/* Maximum number of patterns that cover a path of LIMIT_PATH bytes. */
-#define PATTERNS_MAX (LIMIT_PATH / 2 + 2)
+/* Maximum number of patterns that cover a path. No pattern is longer than LIMIT_RESOURCE. */
+#define PATTERNS_MAX (LIMIT_RESOURCE + 2)
 
 struct pattern_hashes {
     uint64_t hashes[PATTERNS_MAX];
@@ -22,7 +24,7 @@ static void hash_patterns(const struct guard_cache *cache, const struct guard_ta
     uint64_t subject = guard_hash_subject(cache->seed, query->subject);
     patterns->hashes[0] = guard_hash_path(subject, query->resource);
     patterns->n = 1;
-    for (size_t len = query->resource.len; len > 0; len--)
+    for (size_t len = min_u64(query->resource.len, LIMIT_RESOURCE); len > 0; len--)
         if (query->resource.data[len - 1] == '/')
             patterns->hashes[patterns->n++] = guard_hash_below(subject, slice_of(query->resource.data, len));
     patterns->hashes[patterns->n++] = guard_hash_below(subject, slice_of(query->resource.data, 0));
@@ -144,10 +146,12 @@ struct guard_match guard_cache_find(const struct guard_cache *cache, const struc
     return best;
 }
 
-/* Finds the best grant among those for which `is_candidate` returns true. The query's resource must be valid. */
-static struct guard_match
-find_among(const struct guard_cache *cache, const struct grant_query *query, int64_t now_ms,
-           bool (*is_candidate)(const struct guard_cache *, const struct guard_entry *, const void *), const void *arg)
+/* Finds the best grant among those for which `is_candidate` returns true. The query's resource must be valid. Subtracts
+ * its steps from `*steps_left`, and stops early once that is negative. */
+static struct guard_match find_among(const struct guard_cache *cache, const struct grant_query *query, int64_t now_ms,
+                                     bool (*is_candidate)(const struct guard_cache *, const struct guard_entry *,
+                                                          const void *),
+                                     const void *arg, int64_t *steps_left)
 {
     const struct guard_table *table = atomic_load(&cache->table);
     struct guard_match best = {NULL, GRANT_NOT_ACTIVE};
@@ -156,28 +160,63 @@ find_among(const struct guard_cache *cache, const struct grant_query *query, int
 
     hash_patterns(cache, table, query, &patterns);
     clear_grant(&grant);
-    for (uint32_t i = 0; i < patterns.n; i++) {
-        const struct guard_entry *entry = atomic_load(&table->buckets[patterns.hashes[i] & table->mask].head);
-        for (; entry != NULL; entry = atomic_load(&entry->next[table->links]))
-            if (entry->tag == guard_hash_tag(patterns.hashes[i]) && is_candidate(cache, entry, arg))
+    for (uint32_t i = 0; i < patterns.n && !is_settled(&best); i++) {
+        const struct guard_bucket *bucket = &table->buckets[patterns.hashes[i] & table->mask];
+        if ((atomic_load(&bucket->filter) & guard_filter_bit(patterns.hashes[i])) == 0)
+            continue;
+        const struct guard_entry *entry = atomic_load(&bucket->head);
+        for (; entry != NULL && --*steps_left >= 0; entry = atomic_load(&entry->next[table->links]))
+            if (entry->tag == guard_hash_tag(patterns.hashes[i]) && is_candidate(cache, entry, arg)) {
                 consider_entry(entry, query, now_ms, &grant, &best);
+                *steps_left -= entry->n_networks;
+            }
     }
     return best;
 }
 
-static bool is_extension(const struct guard_cache *cache, const struct guard_entry *entry, const void *arg)
+static bool is_any(const struct guard_cache *cache, const struct guard_entry *entry, const void *arg)
 {
-    const struct grant_id *earlier = arg;
-    struct grant_id id;
-    return lapse_is_ok(grant_id_parse(slice_str(entry->id), &id)) && guard_cache_extends(cache, id, *earlier);
+    (void)cache, (void)entry, (void)arg;
+    return true;
 }
 
-struct guard_match guard_cache_find_extension(const struct guard_cache *cache, const struct grant_query *query,
-                                              bool is_wide, int64_t now_ms, struct grant_id earlier)
+bool guard_cache_is_slow(const struct guard_cache *cache, const struct grant_query *query, int64_t now_ms)
 {
-    if (!lapse_is_ok(resource_validate(query->resource, is_wide, NULL)))
-        return (struct guard_match){NULL, GRANT_NOT_ACTIVE};
-    return find_among(cache, query, now_ms, is_extension, &earlier);
+    int64_t steps_left = LIMIT_GUARD_FAST_SEARCH_STEPS;
+    (void)find_among(cache, query, now_ms, is_any, NULL, &steps_left);
+    return steps_left < 0;
+}
+
+/* The session's own grant can still be cached, because an event within a snapshot changes only the next cache. */
+static bool is_successor(const struct guard_cache *cache, const struct guard_entry *entry, const void *arg)
+{
+    const struct guard_search *search = arg;
+    struct grant_id id;
+    return lapse_is_ok(grant_id_parse(slice_str(entry->id), &id)) && grant_id_compare(id, search->earlier) != 0 &&
+           (!search->needs_extension || guard_cache_extends(cache, id, search->earlier));
+}
+
+const struct guard_entry *guard_cache_find_successor(const struct guard_cache *cache, const struct guard_search *search)
+{
+    const struct grant_query *query = search->query;
+    int64_t steps_left = LIMIT_GUARD_FAST_SEARCH_STEPS;
+    if (!lapse_is_ok(resource_validate(query->resource, search->is_wide, NULL)))
+        return NULL;
+    struct guard_match best = find_among(cache, query, search->time_ms, is_successor, search, &steps_left);
+    if (steps_left < 0) {
+        const struct guard_entry *likely = guard_cache_get(cache, search->likely);
+        struct guard_match match = {NULL, GRANT_NOT_ACTIVE};
+        struct grant grant;
+        clear_grant(&grant);
+        if (likely != NULL && is_successor(cache, likely, search))
+            consider_entry(likely, query, search->time_ms, &grant, &match);
+        if (is_settled(&match))
+            return likely;
+        steps_left = LIMIT_GUARD_SLOW_SEARCH_STEPS;
+        if (search->may_be_slow)
+            best = find_among(cache, query, search->time_ms, is_successor, search, &steps_left);
+    }
+    return is_settled(&best) ? best.entry : NULL;
 }
 
 static bool is_counted_after(const struct guard_cache *cache, const struct guard_entry *entry, const void *arg)
@@ -193,7 +232,7 @@ const struct guard_entry *guard_cache_find_next_counted(const struct guard_cache
 {
     if (!lapse_is_ok(resource_validate(query->resource, false, NULL)))
         return NULL;
-    const struct guard_match best = find_among(cache, query, now_ms, is_counted_after, cursor);
+    const struct guard_match best = find_among(cache, query, now_ms, is_counted_after, cursor, &(int64_t){INT64_MAX});
     return best.verdict == GRANT_ALLOWS ? best.entry : NULL;
 }
 

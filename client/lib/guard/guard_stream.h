@@ -43,6 +43,7 @@ struct guard_attempt {
 struct guard_sender {
     bool is_full;   /* The send buffer is full, so only urgent messages are sent until the stream is writable again. */
     bool has_batch; /* A batch of uses awaits its result. */
+    bool was_report_last;        /* The latest message was a session report. */
     bool has_announced_close;    /* An acknowledgement with `closing` was sent. */
     uint64_t received, enforced; /* The revisions that were acknowledged. */
     int64_t unconfirmed_us; /* Arrival time of the first event not yet confirmed as enforced; 0 if there is none. */

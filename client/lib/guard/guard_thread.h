@@ -2,6 +2,7 @@
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_THREAD_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_THREAD_H
 
+#include "base/limits.h"
 #include "client/lib/client_thread.h"
 #include "client/lib/include/lapse_guard.h"
 
@@ -41,6 +42,12 @@ void guard_session_retain_grant(struct lapse_guard_session *session);
 /* Returns whether the guard could reach only one of several nodes at its last lease renewal. Any thread may call this
  * function. */
 bool guard_reaches_only_one_node(const struct lapse_guard *guard);
+/* Records that a user within its share was rejected, because other users have filled a capacity of the program. The
+ * guard reports that as its problem for a minute. `capacity` is a static string. Any thread may call this function. */
+void guard_note_overload(struct lapse_guard *guard, const char *capacity);
+/* Writes the last subject whose session could not move within its shares, and returns true if there was one since the
+ * previous call. Any thread may call this function. */
+bool guard_take_excess_subject(struct lapse_guard *guard, char subject[LIMIT_SUBJECT + 1]);
 /* Schedules `deferred` on the guard's thread, like client_thread_schedule. `deferred` must stay valid until
  * lapse_guard_close has returned. Any thread may call this function. */
 void guard_defer(struct lapse_guard *guard, struct client_deferred *deferred);

@@ -5,6 +5,7 @@ revocation waits for that. If a program does not respond, its connections are tr
 
 import http.client
 import json
+import re
 import unittest
 
 import pytest
@@ -81,6 +82,42 @@ class Unconfirmed(unittest.TestCase):
         cluster.lapse("operator", *lock, code=EXIT_FAILED)
         confirm(names[-1:])
         eventually("the aggregate is resolved", lambda: not cluster.exposures("web"))
+
+
+class Moves(ProgramsCase, unittest.TestCase):
+    """dev1 has many connections at a program that the test simulates, and dev2 uses a real proxy at the same agent."""
+
+    command = Python.command
+    point_settings = "lease-ms = 60000\n[http]\nrecord-after-ms = 0\n[point]"
+
+    def check(self, **fields):
+        query = {"subject": principal("dev1"), "resource": "db/prod/orders", "action": "read", **fields}
+        headers = {"Content-Type": "application/json"}
+        return json.loads(fetch(self.agent_port, "/v1/check", headers, "POST", json.dumps(query))[2])["reason"]
+
+    def test_G8_the_moves_of_one_user_deny_no_other(self):
+        # A session chooses the latest deadline, so each completion moves all sessions to the next grant.
+        grants = [self.cluster.request_active(duration_ms=3_600_000 - 30_000 * number) for number in range(100)]
+        _, bystander = self.open_connection("dev2")
+        events = http.client.HTTPConnection("127.0.0.1", self.agent_port, harness.WAIT_TIMEOUT_S)
+        self.addCleanup(events.close)
+        events.request("GET", "/v1/connections?version=2&program=flood")
+        stream = events.getresponse()
+        run = json.loads(next(line for line in stream if line.startswith(b"data:"))[5:])["program"]
+        for number in range(1500):
+            self.assertEqual(self.check(program=run, connection=f"c{number}"), "ALLOWS")
+
+        def complete(grant):
+            return self.cluster.grants("dev1", "Complete", grant_id=grant.id).grant.revision
+
+        self.assertEqual(self.check(program=run, connection="once", revision=complete(grants[0])), "ALLOWS")
+        self.assertNotIn("requesting that a program close connections", self.agent.log())
+        revisions = [complete(grant) for grant in grants[1:-1]]
+        self.assertEqual(self.check(resource="db/other", revision=revisions[-1]), "NO_GRANT")
+        self.assertIsNotNone(self.connect("dev2"))
+        self.assertTrue(self.echoes(bystander))
+        eventually("the agent names dev1", lambda: re.search("between grants too often.*user:dev1", self.agent.log()))
+        self.assertIn("requesting that a program close connections", self.agent.log())
 
 
 class Outage(ProgramsCase, unittest.TestCase):

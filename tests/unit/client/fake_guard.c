@@ -160,6 +160,19 @@ void lapse_guard_set_problem(struct lapse_guard *guard, const char *problem)
     (void)problem;
 }
 
+void guard_note_overload(struct lapse_guard *guard, const char *capacity)
+{
+    (void)guard;
+    (void)capacity;
+}
+
+bool guard_take_excess_subject(struct lapse_guard *guard, char subject[LIMIT_SUBJECT + 1])
+{
+    (void)guard;
+    (void)subject;
+    return false;
+}
+
 lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *error)
 {
     atomic_fetch_add(&guard->reloads, 1);

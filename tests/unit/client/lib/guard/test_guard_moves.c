@@ -143,6 +143,23 @@ Test(guard_moves, sessions_of_a_completed_grant_move_to_another_grant)
     close_session(&f, session);
 }
 
+Test(guard_moves, a_session_leaves_a_grant_that_is_completed_during_a_snapshot)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    begin(&f);
+    put_grant(&f, write_grant_spec(2, 0));
+    put_grant(&f, write_grant_spec(3, fake_edge_time_ms(f.edge) + 3600 * 1000));
+    struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "write", &decision);
+    expect_str_eq(decision.grant, fake_edge_id(2));
+    SET(f.edge, holds_snapshots, true);
+    fake_edge_resync(f.edge, 1, 500);
+    WAIT_UNTIL(status_of(&f).resyncs == 1);
+    (void)end_grant(&f, 2, GRANT_COMPLETED);
+    wait_moved(&f, 1, 3);
+    close_session(&f, session);
+}
+
 Test(guard_moves, G5_a_revocation_terminates_sessions_despite_other_grants)
 {
     struct fixture f;
