@@ -91,13 +91,15 @@ class Locks(ProxyCase):
 
     def test_G8_a_failed_query_does_not_release_the_reserved_locks(self):
         before, logged = eventually("the locks are reserved", self.reservation), len(self.server.log())
-        self.assertEqual(self.admin.ask(f"{DISCARD_CACHES}; begin; lock pg_statistic"), "")
 
         def has_failed_twice():
+            # On a busy machine, the watchdog can refill its caches before the lock is acquired.
+            self.assertEqual(
+                self.admin.ask(f"{DISCARD_CACHES}; begin; lock pg_statistic; select pg_sleep(2); commit"), ""
+            )
             return self.server.log()[logged:].count("pg_blocking_pids") >= 2
 
         eventually("the watchdog's search for waiters has timed out twice", has_failed_twice)
-        self.assertEqual(self.admin.ask("commit"), "")
         self.assertEqual(self.reservation(), before)
 
     def test_G8_a_concurrent_index_build_finishes_only_after_another_connection_has_the_locks(self):
