@@ -22,6 +22,10 @@ class Repository:
         (self.dir / "scripts").mkdir()
         for name in COPIED:
             shutil.copy(ROOT / name, self.dir / name)
+        # Every release of black formats these files alike, so the tests also run on a system with another release.
+        installed = re.search(r"[\d.]+", subprocess.getoutput("black --version 2>/dev/null") or "0")[0]
+        script = self.dir / "scripts/lint"
+        script.write_text(re.sub(r"(?m)^black_version=.*", f"black_version={installed}", script.read_text()))
         # Share the installation of prettier with the source tree.
         (ROOT / "build").mkdir(exist_ok=True)
         (self.dir / "build").symlink_to(ROOT / "build")
@@ -75,9 +79,9 @@ class Lint(unittest.TestCase):
         self.assertEqual(re.findall(r"(.*): the line exceeds", output), ["a.h:1", "a.py:2"])
 
     def test_another_formatter_version_is_skipped_without_hiding_failures(self):
-        self.repository.write({"a.py": "a=1\n", "scripts/black": "#!/bin/sh\necho black, 25.1.0\n"})
+        self.repository.write({"a.py": "a=1\n", "scripts/black": "#!/bin/sh\necho black, 99.1.0\n"})
         (self.repository.dir / "scripts/black").chmod(0o755)
-        self.assertIn("skipped: black has version 25.1.0", self.assert_lint(code=77))
+        self.assertIn("skipped: black has version 99.1.0", self.assert_lint(code=77))
         self.repository.write({"a.c": "int  a;\n"})
         self.assert_lint(code=1, failed=["clang-format"])
 

@@ -1,5 +1,5 @@
-/* One scan and its exchange with the cluster, for standing_scanner.c. All functions block, for at most a few seconds per
- * request. */
+/* One scan and its exchange with the cluster, for standing_scanner.c. All functions block, for at most a few seconds
+ * per request. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCAN_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_STANDING_SCAN_H
 

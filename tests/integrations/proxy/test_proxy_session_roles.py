@@ -1,5 +1,5 @@
-"""Tests `lapse proxy` with session roles. The server accepts only passwords, and an administrator who is not a superuser
-sets it up with the statements of the guide. Only the test itself, which observes the server, is a superuser."""
+"""Tests `lapse proxy` with session roles. The server accepts only passwords, and an administrator who is not a
+superuser sets it up with the guide's statements. Only the test itself, which observes the server, is a superuser."""
 
 import contextlib
 import json

@@ -145,7 +145,7 @@ Test(guard_shares, G8_unrecorded_sessions_have_a_share)
     expect_null(begin_under(FLOOD, 1, (struct session_terms){.unrecorded = true}));
     expect_bystander_is_served();
     guard_sessions_free(&sessions);
-    holdings_clear(&sessions.by_subject);
+    holdings_remove(&sessions.by_subject, fair_queue_owner(slice_str(FLOOD)), LIMIT_GUARD_SESSIONS / 2 - 1);
 }
 
 Test(guard_shares, G8_the_slow_searches_for_warnings_and_moves_are_limited_separately)
