@@ -42,7 +42,7 @@ class Page:
     def comment(self, *path):
         """Returns the comment at `path` as Markdown, with its wrapped lines joined."""
         text = self.comments.get(path, "").strip()
-        return re.sub(r"([<>*_|])", r"\\\1", re.sub(r"\n(?! ?\n)\s*", " ", text))
+        return re.sub(r"([<>*_|^])", r"\\\1", re.sub(r"\n(?! ?\n)\s*", " ", text))
 
     def link(self, type_name):
         name = type_name.rsplit(".", 1)[-1]

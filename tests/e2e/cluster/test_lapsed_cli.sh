@@ -156,7 +156,7 @@ expect 0 "data-dir = $dir/1" "$lapsed" --config "$dir/lapsed.conf" --print-confi
 "$lapsed" --config "$dir/printed.conf" --print-config >"$dir/again.conf"
 hold 'a printed configuration prints itself' cmp "$dir/printed.conf" "$dir/again.conf"
 # Every default that the example file shows must be the actual default. Settings without a default are removed before the comparison.
-sed '/^\[scim\]/,/^\[webhooks\]/{/^# [a-z-]* = /d}; /^# login = /d; /^# scim = /d; s,^# \([a-z-]* = \),\1,; /^deny-list/d; /^data-dir/d; /^join/d; /^file/d; /^hosts/d' "$root/dist/lapsed.conf" >"$dir/defaults.conf"
+sed '/^\[scim\]/,/^\[webhooks\]/{/^# [a-z-]* = /d}; /^# login = /d; /^# scim = /d; s,^# \([a-z-]* = \),\1,; /^deny-list/d; /^data-dir/d; /^join/d; /^file/d; /^hosts/d; /^bulk-requesters/d' "$root/dist/lapsed.conf" >"$dir/defaults.conf"
 hold 'the example shows the defaults' cmp -s <("$lapsed" --config "$dir/defaults.conf" --print-config) \
   <("$lapsed" --config "$root/dist/lapsed.conf" --print-config)
 expect 78 "can't be opened" "$lapsed" --config "$dir/none.conf"
