@@ -123,7 +123,7 @@ class AfterBackup(unittest.TestCase):
             lapse_output("operator", "cluster", "roles", "certify", member, "--duration", time, "--owner", "user:dev1")
         terms = self.terms()
         for member, role in ("user:boss", "operator"), ("user:operator", "auditor"):
-            lapse_output("operator", "cluster", "roles", "set", member, role, "--yes")
+            lapse_output("operator", "cluster", "roles", "set", member, role, "--yes", "--until", "committed")
         export.write_text(lapse_output("auditor", "audit", "export"))
 
         self.restore(kept)
