@@ -174,7 +174,9 @@ class Restore(unittest.TestCase):
             cluster.output("operator", *command, code=10), "(?s)POLICY_APPLIED freeze.*--accept-missing-changes"
         )
         self.assertIn("lapse cluster open", cluster.output("dev1", "list", code=10))
-        cluster.lapse("operator", "policy", "apply", policy)
+        apply = "operator", "policy", "apply", policy
+        self.assertIn("--until committed", cluster.output(*apply, "--timeout", "2s", code=4))
+        cluster.lapse(*apply, "--until", "committed")
         cluster.lapse("operator", *command)
 
 

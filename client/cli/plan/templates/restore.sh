@@ -129,7 +129,7 @@ assign_lost_roles() {
   for part in "${parts[@]:${#node_ids[@]}}"; do
     [[ -e $part/has-role && -e $part/role-time && $(<"$part/role-time") -ge $1 ]] || continue
     read -ra words <"$part/has-role"
-    lapse cluster roles set "$(member_of "$part")" "${words[@]}" --yes "${at_seed[@]}"
+    lapse cluster roles set "$(member_of "$part")" "${words[@]}" --yes --until committed "${at_seed[@]}"
   done
 }
 

@@ -62,7 +62,7 @@ set_role() {
   local words output
   announce "$1: assigning the role $2"
   read -ra words <<<"$2"
-  if ! output=$(lapse cluster roles set "$(member_of "$1")" "${words[@]}" --yes --timeout "${LAPSE_TIMEOUT:-1m}" 2>&1); then
+  if ! output=$(lapse cluster roles set "$(member_of "$1")" "${words[@]}" --yes --until committed --timeout "${LAPSE_TIMEOUT:-1m}" 2>&1); then
     postpone "$1" "its role could not be assigned: $(first_error "$output")"
     return 1
   fi

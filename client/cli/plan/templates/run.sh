@@ -435,7 +435,7 @@ retire() {
   else
     remaining[$1]="it was not stopped on ${host[$1]}; if that machine is gone permanently, run: touch $1/stopped"
   fi
-  lapse cluster roles set "spiffe://$domain/$path" --remove >/dev/null || status=$?
+  lapse cluster roles set "spiffe://$domain/$path" --remove --until committed >/dev/null || status=$?
   if [[ $status = [036] ]]; then # 3 and 6 mean that it had no role.
     last_role_change "spiffe://$domain/$path" >"$1/has-no-role" || true
   else
