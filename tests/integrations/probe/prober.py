@@ -38,7 +38,7 @@ class Prober(Process):
             cluster.pki.issue(identity, f"user/{identity}")
             cluster.lapse("operator", "cluster", "roles", "set", f"user:{identity}", "requester", "prober")
         (cluster.dir / "probe.yaml").write_text(POLICY)
-        cluster.lapse("operator", "policy", "apply", cluster.dir / "probe.yaml")
+        cluster.lapse("operator", "policy", "apply", cluster.dir / "probe.yaml", "--until", "committed")
         certificate, key, ca_file = cluster.pki.files(identity)
         self.path.write_text(
             f"""[cluster]
