@@ -39,9 +39,9 @@ def parent_of(pid):
     return int(pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[1])
 
 
-def grant_on(resource):
-    """Returns a new grant for the resource, and its token."""
-    grant = cluster.request_active(resource=f"mcp/{resource}", actions=("call",)).id
+def grant_on(resource, *more_actions):
+    """Returns a new grant for the resource, and its token. With "connect", the token also reaches the other grants."""
+    grant = cluster.request_active(resource=f"mcp/{resource}", actions=("call", *more_actions)).id
     return grant, cluster.lapse("dev1", "token", grant).stdout.strip()
 
 
@@ -151,7 +151,7 @@ class Command(unittest.TestCase):
     def test_G5_all_processes_are_dead_when_the_revocation_returns_and_other_tools_keep_working(self):
         self.prepare("kills")
         revoke(self.grant, 0)
-        (_, token), (grant, _) = grant_on("kills/echo"), grant_on("kills/stubborn")
+        (_, token), (grant, _) = grant_on("kills/echo", "connect"), grant_on("kills/stubborn")
         agent = agents.connect("1.x", command=self.command, env={"PATH": os.environ["PATH"], "LAPSE_TOKEN": token})
         self.assertTrue(agent.call("drop_db")["isError"])
         cancelled, running = agent.begin("stubborn", tag="a"), agent.begin("stubborn", tag="b")
@@ -340,7 +340,7 @@ class Command(unittest.TestCase):
     def test_G5_a_request_that_is_half_written_is_never_completed(self):
         self.prepare("half")
         revoke(self.grant, 0)
-        (_, self.token), (grant, _) = grant_on("half/echo"), grant_on("half/drop_db")
+        (_, self.token), (grant, _) = grant_on("half/echo", "connect"), grant_on("half/drop_db")
         gateway, _ = self.start()
         pid = self.server.events("started")[0]["pid"]
         os.kill(pid, signal.SIGSTOP)
@@ -528,8 +528,8 @@ class Url(unittest.TestCase):
             rule % ("begin", "mcp/elsewhere/*", "budget: {time: 1h}"),
         ]
         (cluster.dir / "later.yaml").write_text(f"policy: later\nrules: [{', '.join(rules)}]\n")
-        cluster.lapse("operator", "policy", "apply", cluster.dir / "later.yaml")
-        self.addCleanup(cluster.lapse, "operator", "policy", "remove", "later", "--last")
+        cluster.lapse("operator", "policy", "apply", cluster.dir / "later.yaml", "--until", "committed")
+        self.addCleanup(cluster.lapse, "operator", "policy", "remove", "later", "--last", "--until", "committed")
         with Gateway(cluster, "later", self.server.url("old")) as gateway:
             top, unrelated = request("mcp/later/*"), request("mcp/later/echo")
             middle = request("mcp/later/*", "--parent", top, duration="9m")
