@@ -396,7 +396,7 @@ class Cluster:
     # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster
     # uses half as much CPU time as with the defaults. A file that tests elections uses the fixture `default_timing`.
     timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
-    init_program = LAPSED
+    init_program = None  # The program that runs `init`, if it is not LAPSED.
 
     def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False, starter=False):
         """Prepares a cluster, which starts when the `with` block is entered.
@@ -450,7 +450,7 @@ class Cluster:
 
     def init(self, node):
         run(
-            self.init_program,
+            self.init_program or LAPSED,
             "init",
             "--cluster",
             self.name,

@@ -11,11 +11,11 @@ from tests.support.proxies import Process
 GO, NODEJS, EXAMPLES = ROOT / "client/go", ROOT / "client/nodejs", ROOT / "docs/examples"
 
 
-def build_go_example(name, directory):
+def build_go_example(name, directory, source=GO):
     """Builds an example of the Go package into `directory`, and returns the path of the executable."""
     path = directory / f"go-{name}"
     environment = os.environ | {"GOCACHE": str(BUILD / "tests/go-cache")}  # Go's default requires a home directory.
-    run("go", "build", "-buildvcs=false", "-o", path, f"./examples/{name}", cwd=GO, env=environment)
+    run("go", "build", "-buildvcs=false", "-o", path, f"./examples/{name}", cwd=source, env=environment)
     return path
 
 
