@@ -22,7 +22,6 @@ const struct level_field level_fields[] = {
     {&layout_disk_enable_account_command, 3, LEVEL_FIFTH},
     {&layout_disk_command, COMMAND_VERIFY_REVOCATIONS, LEVEL_FIFTH},
     {&layout_disk_verify_revocations_command, 1, LEVEL_FIFTH},
-    {&layout_disk_verify_revocations_command, 2, LEVEL_FIFTH},
     {&layout_disk_command, COMMAND_RECORD_SETTLED_REVISION, LEVEL_FIFTH},
     {&layout_disk_record_settled_revision_command, 1, LEVEL_FIFTH},
     {NULL, 0, 0},

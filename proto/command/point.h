@@ -95,9 +95,9 @@ struct session {
     struct slice advisory;
 };
 
-/* The scope of a verification of earlier revocations. An empty member matches all grants. */
+/* The scope of a verification of earlier revocations. */
 struct verification {
-    struct slice requester, policy;
+    struct slice requester; /* An empty name matches all grants. */
 };
 
 /* A bulk revocation in progress. */

@@ -6,8 +6,7 @@
 
 static struct store_filter filter_of(const struct command *command)
 {
-    return (struct store_filter){.requester = command->verify_revocations.requester,
-                                 .policy = command->verify_revocations.policy};
+    return (struct store_filter){.requester = command->verify_revocations.requester};
 }
 
 lapse_result verification_validate(const struct command *command, struct lapse_error *error)
@@ -19,7 +18,7 @@ lapse_result verification_validate(const struct command *command, struct lapse_e
 lapse_result verification_apply(struct apply *apply)
 {
     const struct selector selector = {.kind = SELECT_REVOKED, .filter = filter_of(apply->command)};
-    const struct verification verification = {selector.filter.requester, selector.filter.policy};
+    const struct verification verification = {selector.filter.requester};
     /* The selected grants already count as revoked, but the enforcement points have not received their events. */
     if (apply->store->bulk_revocations.n > 0)
         return lapse_fail(apply_error(apply), LAPSE_UNAVAILABLE,

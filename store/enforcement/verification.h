@@ -6,7 +6,7 @@
 
 #include "store/state/apply.h"
 
-/* Returns INVALID_ARGUMENT if the requester or the policy is set and is not a valid name. */
+/* Returns INVALID_ARGUMENT if the requester is set and is not a valid name. */
 lapse_result verification_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 /* Emits VERIFICATION_STARTED, whose revision is the ID of the new barrier and the revision in the outcome. Returns
  * UNAVAILABLE while a bulk revocation is in progress. */

@@ -199,7 +199,7 @@ EXAMPLES = [
     Example("Enforcement/OpenSecondStream", {}, "proxy1", first=SECOND_STREAM),
     Example("Enforcement/FindPoints", {"grant_id": "$active"}, "dev1"),
     Example("Enforcement/EndSession", {"session": "$id", "reason": "idle"}, code="NOT_FOUND"),
-    Example("Enforcement/VerifyRevocations", {"requester": "user:dev1", "policy": "production"}),
+    Example("Enforcement/VerifyRevocations", {"requester": "user:dev1"}),
     Example("Enforcement/ResolveExposure", {"id": 1, "reason": "verified"}, code="NOT_FOUND"),
     Example(
         "Enforcement/SetCatalog",

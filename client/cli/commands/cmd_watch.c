@@ -72,8 +72,7 @@ static void print_named(FILE *out, const struct lapse_event *event)
                               {event->lock.name, *event->lock.lifted != '\0' ? event->lock.lifted : event->lock.reason},
                               {event->eligibility.name, *event->eligibility.ended != '\0' ? event->eligibility.ended
                                                                                           : event->eligibility.member},
-                              {event->verification.requester, event->verification.policy},
-                              {event->verification.policy, ""},
+                              {event->verification.requester, ""},
                               {event->campaign.name, event->campaign.reason},
                               {event->review.name, event->review.comment},
                               {event->probe.target, event->probe.finding}};

@@ -297,7 +297,7 @@ static void far_nodes(struct scenario *scenario)
     apply_and_seed(scenario, "record-settled-revision",
                    (struct command){.type = COMMAND_RECORD_SETTLED_REVISION, .record_settled_revision.revision = 1});
     struct command verify = by_ops(COMMAND_VERIFY_REVOCATIONS, "", "");
-    verify.verify_revocations = (struct command_verify_revocations){slice_str("user:dev1"), slice_str("production")};
+    verify.verify_revocations = (struct command_verify_revocations){slice_str("user:dev1")};
     apply_and_seed(scenario, "verify-revocations", verify);
     apply_and_seed(scenario, "allow-far-nodes", (struct command){.type = COMMAND_ALLOW_DISTANT_NODES});
     struct command prefer = by_ops(COMMAND_PREFER_LEADER, "", "");

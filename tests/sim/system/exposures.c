@@ -161,7 +161,7 @@ static bool is_series_verified(const struct command_run *command, const struct k
     for (uint32_t i = 0; i < world.n_grants && grant != NULL; i++) {
         const struct known_grant *other = world.grants[i];
         if (other->original == grant->original &&
-            (command->policy == NULL || strcmp(other->policy, command->policy) == 0) &&
+            (command->requester == NULL || strcmp(other->requester, command->requester) == 0) &&
             (other->ended_us != FOREVER || strcmp(other->policy, REPLACEABLE_POLICY) == 0))
             return true;
     }

@@ -115,6 +115,7 @@ static struct known_grant *add_grant(const struct grant *grant)
     known->id = grant->id;
     grant_id_format(grant->id, known->id_text);
     CHECK(slice_to_cstr(grant->subject, known->subject, NAME_SIZE) &&
+          slice_to_cstr(grant->requester, known->requester, NAME_SIZE) &&
           slice_to_cstr(grant->policy, known->policy, NAME_SIZE) &&
           slice_to_cstr(grant->ticket, known->ticket, NAME_SIZE) &&
           slice_to_cstr(grant->resource, known->resource, NAME_SIZE));

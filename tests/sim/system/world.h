@@ -55,7 +55,7 @@ struct known_grant {
     uint32_t number; /* Its index in world.grants. */
     struct grant_id id;
     char id_text[GRANT_ID_TEXT_SIZE];
-    char subject[NAME_SIZE], policy[NAME_SIZE], ticket[NAME_SIZE];
+    char subject[NAME_SIZE], requester[NAME_SIZE], policy[NAME_SIZE], ticket[NAME_SIZE];
     char resource[NAME_SIZE]; /* A path that the grant allows. Unrelated grants allow it only if they share it. */
     struct person *person;    /* The person that the subject names; NULL for the helper that receives derived grants. */
     struct known_grant *parent;   /* NULL unless it is derived. */
@@ -190,7 +190,7 @@ struct command_run {
     enum coverage coverage;
     struct known_grant *grant;   /* The command's target is this grant, or its subject, person or resource. */
     const struct access *access; /* The target of a command that ends one session or one login. */
-    const char *policy;          /* The policy that a verification selects, or NULL for all policies. */
+    const char *requester;       /* The requester that a verification selects, or NULL for all requesters. */
     int64_t began_us;
     uint64_t barrier; /* The barrier of a failed command; 0 if it has none. */
     bool is_in_force; /* It succeeded, and its lock (if any) has not been lifted. */

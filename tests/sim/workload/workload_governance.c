@@ -180,11 +180,8 @@ static void draw_target(struct governance *governance, struct workload_op *op)
                                           : name_object(op, "p", sim_below(sim, POLICIES));
         break;
     case COMMAND_VERIFY_REVOCATIONS:
-        if (sim_chance(sim, 500000)) {
-            command->verify_revocations.policy = name_object(op, "p", sim_below(sim, POLICIES));
-        } else if (sim_chance(sim, 500000)) {
+        if (sim_chance(sim, 500000))
             command->verify_revocations.requester = name_object(op, "user:req", sim_below(sim, 3));
-        }
         break;
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_CERTIFY_ELIGIBILITY:
