@@ -45,12 +45,13 @@ open_connection() {
 }
 has_connection() { local code=0; timeout 1 cat <&9 >/dev/null || code=$?; [ $code = 124 ]; }
 # keeps_connection DIRECTORY VERSION: asserts that the agent in this directory inherits a valid connection, and closes it on a revocation.
-# The other packages stay, because a restart of the only node could outlast the agent's lease.
+# The package of the PAM agent restarts that service, which runs the same program. The other packages stay, because a restart of the only node
+# could outlast the agent's lease.
 keeps_connection() {
   local pid
   open_connection
   pid=$(main_pid lapse-agent)
-  dpkg --force-confold --install "$1"/lapse-{client,agent}_*.deb 9>&-
+  dpkg --force-confold --install "$1"/{lapse-client,lapse-agent,libpam-lapse}_*.deb 9>&-
   [ "$(main_pid lapse-agent)" != "$pid" ]
   eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
   "/proc/$(main_pid lapse-agent)/exe" --version | grep -F " $2"
