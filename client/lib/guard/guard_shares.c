@@ -38,24 +38,17 @@ static void free_share_if_unused(struct guard_sessions *sessions, struct session
     free(share);
 }
 
-/* Returns true if a subject holds less of a capacity than remains free. One subject can thus use half of it, two can
- * use a third each, and so on (Choudhury and Hahne, "Dynamic Queue Length Thresholds", 1998). */
-static bool is_within_share(uint64_t own, uint64_t total, uint32_t capacity)
-{
-    return own + total < capacity;
-}
-
 void session_share_note_overload(struct guard_sessions *sessions, const char *capacity, int64_t time_ms)
 {
     sessions->overload = capacity;
     sessions->overload_until_ms = time_ms + LIMIT_GUARD_OVERLOAD_MS;
 }
 
-/* Like is_within_share, but also records the rejection of a subject that holds little of the capacity `name`. */
+/* Like holdings_is_within_share, but also records the rejection of a subject that holds little of capacity `name`. */
 static bool admit_to(struct guard_sessions *sessions, const char *name, uint64_t own, uint64_t total, uint32_t capacity,
                      int64_t time_ms)
 {
-    const bool is_admitted = is_within_share(own, total, capacity);
+    const bool is_admitted = holdings_is_within_share(own, total, capacity);
     if (!is_admitted && own < capacity / LIMIT_GUARD_SMALL_SHARE_DIVISOR)
         session_share_note_overload(sessions, name, time_ms);
     return is_admitted;
@@ -103,7 +96,7 @@ void session_share_add_report(struct guard_sessions *sessions, struct session_sh
 {
     share->n_reports++;
     sessions->n_reports++;
-    if (is_within_share(share->n_slots, sessions->n_slots, LIMIT_SESSIONS_PER_POINT)) {
+    if (holdings_is_within_share(share->n_slots, sessions->n_slots, LIMIT_SESSIONS_PER_POINT)) {
         share->n_slots++;
         sessions->n_slots++;
     }
@@ -138,7 +131,7 @@ void session_share_charge(struct guard_sessions *sessions, uint32_t owner, enum 
 bool session_share_admit_move(struct guard_sessions *sessions, struct lapse_guard_session *session, int64_t now_us)
 {
     const uint32_t n_reports = session->unrecorded ? 0 : session->share->n_reports;
-    if ((session->unrecorded || is_within_share(n_reports, sessions->n_slots, LIMIT_SESSIONS_PER_POINT)) &&
+    if ((session->unrecorded || holdings_is_within_share(n_reports, sessions->n_slots, LIMIT_SESSIONS_PER_POINT)) &&
         session_share_has_time(sessions, session->owner, SESSION_WORK_MOVE, clock_boot_us()))
         return true;
     if (now_us < session->excess_move_us || n_reports >= LIMIT_GUARD_SUBJECT_REPORTS) {
