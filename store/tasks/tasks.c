@@ -17,7 +17,7 @@
 #include "store/lookup/grant_state.h"
 #include "store/lookup/object_orders.h"
 #include "store/memory/pair.h"
-#include "store/state/availability.h"
+#include "store/state/settled_revision.h"
 #include "store/tasks/limits.h"
 
 #define ID_LEN (GRANT_ID_TEXT_SIZE - 1)

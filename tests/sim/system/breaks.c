@@ -22,7 +22,7 @@
 #include "store/exposures.h"
 #include "store/grants/bulk_revocation_walk.h"
 #include "store/lookup/grant_state.h"
-#include "store/state/availability.h"
+#include "store/state/settled_revision.h"
 #include "tests/sim/break_leases.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"

@@ -8,7 +8,7 @@
 #include "proto/command/levels.h"
 #include "store/exposures.h"
 #include "store/limits.h"
-#include "store/state/availability.h"
+#include "store/state/settled_revision.h"
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
 
