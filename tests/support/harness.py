@@ -539,12 +539,8 @@ class Cluster:
         return done.stdout if code == 0 else done.stderr
 
     def audit_keys(self):
-        """Returns the output of `lapse audit keys` once it has a key for each node. Any node may sign an export, and
-        its key can take seconds to reach the other nodes."""
-        return eventually(
-            "the keys of all nodes are listed",
-            lambda: (text := self.output("auditor", "audit", "keys")).count("\n") == len(self.nodes) and text,
-        )
+        """Returns the output of `lapse audit keys`, which has a key for each node."""
+        return self.output("auditor", "audit", "keys")
 
     # --- gRPC ---------------------------------------------------------------------------------------------------------
 

@@ -2,9 +2,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/limits.h"
 #include "client/audit/auditor/audit_archive.h"
 #include "client/audit/auditor/audit_event.h"
@@ -18,6 +20,8 @@
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/exposure_trail.h"
 #include "client/lib/api.h"
+
+#define KEYS_POLL_INTERVAL_MS 200
 
 /* --- Printing records --------------------------------------------------------------------------------------------- */
 
@@ -540,16 +544,61 @@ static int cmd_audit_head(struct cli *cli)
     return CLI_OK;
 }
 
-static int cmd_audit_keys(struct cli *cli)
+/* Returns the first member of the cluster whose key `newest` lacks, or NULL. */
+static const struct lapse_node_status *find_node_without_key(const struct lapse_cluster_status *status,
+                                                             const struct lapse_audit_head *newest)
+{
+    for (const struct lapse_node_status *node = status->nodes; node < status->nodes + status->n_nodes; node++) {
+        bool has_key = false;
+        for (size_t i = 0; i < newest->n_keys; i++)
+            has_key |= newest->keys[i].node_id == node->id;
+        if (!has_key)
+            return node;
+    }
+    return NULL;
+}
+
+/* Reads the keys until they include those of all members, or the command's timeout has passed. A node learns another
+ * node's key from its signed heads, which it receives every few seconds. On success, the caller releases `newest`. */
+static lapse_result await_keys(struct cli *cli, const struct lapse_cluster_status *status,
+                               struct lapse_audit_head *newest, struct lapse_error *error)
+{
+    for (const int64_t deadline_ms = clock_boot_ms() + cli->timeout_ms;; (void)usleep(KEYS_POLL_INTERVAL_MS * 1000)) {
+        const lapse_result result = lapse_audit_head(cli->client, NULL, cli->timeout_ms, newest, error);
+        if (!lapse_is_ok(result) || find_node_without_key(status, newest) == NULL || clock_boot_ms() >= deadline_ms)
+            return result;
+        lapse_audit_head_free(newest);
+    }
+}
+
+static int print_keys(struct cli *cli, const struct lapse_cluster_status *status)
 {
     struct lapse_audit_head newest;
     struct lapse_error error;
-    if (!lapse_is_ok(lapse_audit_head(cli->client, NULL, cli->timeout_ms, &newest, &error)))
+    if (!lapse_is_ok(await_keys(cli, status, &newest, &error)))
         return cli_fail(&error);
     for (size_t i = 0; i < newest.n_keys; i++)
         output_json_line(cli->out, audit_key_line(&newest.keys[i]));
+    const struct lapse_node_status *omitted = find_node_without_key(status, &newest);
     lapse_audit_head_free(&newest);
-    return CLI_OK;
+    if (omitted == NULL)
+        return CLI_OK;
+    fprintf(stderr,
+            "lapse: the list of keys is incomplete, because the responding node has not received the key of node "
+            "%" PRIu64 ". Run the command again when `lapse cluster status` shows that node as healthy\n",
+            omitted->id);
+    return CLI_INCOMPLETE;
+}
+
+static int cmd_audit_keys(struct cli *cli)
+{
+    struct lapse_cluster_status status;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
+        return cli_fail(&error);
+    const int code = print_keys(cli, &status);
+    lapse_cluster_status_free(&status);
+    return code;
 }
 
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
@@ -658,7 +707,8 @@ const struct cli_command command_audit_keys = {
     .details =
         "Fetch the keys early, while you trust the cluster, and store them safely. All later verification "
         "depends on them. Each new node has its own key, so fetch the keys again after you add or replace a node. "
-        "Keep the earlier keys, because a new node does not list the nodes that left before it joined.",
+        "Keep the earlier keys, because a new node does not list the nodes that left before it joined. The "
+        "command waits for the key of each current node. After its timeout, it prints the other keys and exits with 9.",
     .examples = audit_keys_examples,
     .run = cmd_audit_keys,
     .remote = true,
