@@ -10,6 +10,7 @@ import struct
 import unittest
 import uuid
 
+import hpack
 import pytest
 
 from tests.fault import hostile as h
@@ -23,6 +24,9 @@ BATCH = 200
 # These calls are complete, so they exceed the limit of concurrent streams only if the node reads enough of them in one
 # turn. A slower node rejects each call, and keeps the connection.
 MALFORMED = "malformed messages"
+# The gRPC status of a malformed call, and that of a call beyond the caller's limits.
+REJECTIONS = {str(code.value[0]) for code in (grpc.StatusCode.INVALID_ARGUMENT, grpc.StatusCode.RESOURCE_EXHAUSTED)}
+REFUSED_STREAM = 7  # The HTTP/2 error code of a stream beyond the limit of concurrent streams (RFC 9113, section 7).
 # A request with the largest fields, in bytes: 16 labels (key 63, value 255), 16 actions (32), the resource (256) and
 # the justification (1024).
 LARGEST = dict(
@@ -77,13 +81,19 @@ def floods():
 
 def await_rejections(raw, n_calls):
     """Waits until the node has rejected every call or has closed the connection. Returns the number of rejections."""
-    rejected = set()
+    rejected, decoder = set(), hpack.Decoder()
     with raw.tls.makefile("rb") as file, contextlib.suppress(ConnectionError, ssl.SSLError):
         while len(rejected) < n_calls and len(head := file.read(9)) == 9:
             length, kind, flags, stream = struct.unpack(">IBBI", b"\0" + head)
-            file.read(length)
+            if len(payload := file.read(length)) < length:
+                break
             assert kind != h.DATA, f"the node accepted the call on stream {stream}"
-            if kind == h.RST_STREAM or (kind == h.HEADERS and flags & h.END_STREAM):
+            headers = dict(decoder.decode(payload)) if kind == h.HEADERS else {}
+            if kind == h.HEADERS and flags & h.END_STREAM:
+                assert headers["grpc-status"] in REJECTIONS, f"stream {stream}: {headers}"
+                rejected.add(stream)
+            elif kind == h.RST_STREAM:
+                assert stream in rejected or int.from_bytes(payload) == REFUSED_STREAM, f"stream {stream}: {payload}"
                 rejected.add(stream)
     return len(rejected)
 
