@@ -19,6 +19,7 @@ import metrics
 DEBIAN = "https://manpages.debian.org/%N.%S"
 DESIGN_INDEX = "docs/design/README.md"
 ARCHITECTURE = "docs/ARCHITECTURE.md"
+CONTRIBUTORS = "For contributors"  # The heading of the contributors' pages in docs/README.md.
 
 
 def title(text):
@@ -106,12 +107,19 @@ class Sources:
         )
 
     def menu(self):
-        """Returns a toctree for each section of docs/README.md, with the first link of each list item."""
+        """Returns a toctree for each section of docs/README.md, with the first link of each list item. The
+        contributors' pages have their own index, which is a single entry of the menu."""
         sections = re.findall(r"^## (.*?)$(.*?)(?=^## |\Z)", (self.out / "docs/README.md").read_text(), re.M | re.S)
         menu = toctree("Overview", ["docs/README"])
         for heading, text in sections:
             links = re.findall(r"^- \[(.*?)\]\(([^)#:]+)\.md\)", text, re.M)
-            menu += toctree(heading, [f"{words} <{os.path.normpath(f'docs/{page}')}>" for words, page in links])
+            pages = [(os.path.normpath(f"docs/{page}"), words) for words, page in links]
+            if heading == CONTRIBUTORS:
+                about = "These pages describe the source code. You do not need them to use or operate Lapse."
+                self.folder("contributors", heading, about, [(f"../{page}", words) for page, words in pages])
+                menu += toctree("Source code", ["contributors/index"])
+            else:
+                menu += toctree(heading, [f"{words} <{page}>" for page, words in pages])
         return menu
 
     def assemble(self):
