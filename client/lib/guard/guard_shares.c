@@ -135,6 +135,11 @@ void session_share_charge(struct guard_sessions *sessions, uint32_t owner, enum 
     time_debts_charge(&sessions->debts, owner ^ work, began_us, duration_us);
 }
 
+void session_share_note_excess(struct guard_sessions *sessions, const struct lapse_guard_session *session)
+{
+    CHECK(slice_to_cstr(session->query.subject, sessions->excess_subject, sizeof sessions->excess_subject));
+}
+
 bool session_share_admit_move(struct guard_sessions *sessions, struct lapse_guard_session *session, int64_t now_us)
 {
     const uint32_t n_reports = session->unrecorded ? 0 : session->share->n_reports;
@@ -142,7 +147,7 @@ bool session_share_admit_move(struct guard_sessions *sessions, struct lapse_guar
         session_share_has_time(sessions, session->owner, SESSION_WORK_MOVE, clock_boot_us()))
         return true;
     if (now_us < session->excess_move_us || n_reports >= LIMIT_GUARD_SUBJECT_REPORTS) {
-        CHECK(slice_to_cstr(session->query.subject, sessions->excess_subject, sizeof sessions->excess_subject));
+        session_share_note_excess(sessions, session);
         return false;
     }
     session->excess_move_us = now_us + LIMIT_GUARD_MOVE_INTERVAL_MS * 1000LL;

@@ -203,6 +203,8 @@ static bool moves_behind_duplicates(bool has_time, bool is_extension)
         use_up_time(&f, SESSION_WORK_MOVE);
     put_grant(&f, (struct fake_grant){.number = 1, .state = GRANT_COMPLETED});
     const bool has_moved = lapse_guard_session_is_valid(session);
+    char subject[LIMIT_SUBJECT + 1];
+    expect_eq(guard_take_excess_subject(f.guard, subject), !has_moved, "G8: the log names the subject");
     lapse_guard_session_close(session, NULL);
     end(&f);
     return has_moved;
