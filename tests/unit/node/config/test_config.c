@@ -126,6 +126,15 @@ Test(config, a_file_with_comments_blanks_and_windows_line_endings_is_read)
     expect_eq(config.log_format, LOG_JSON);
 }
 
+Test(config, a_bulk_requester_must_have_a_full_name)
+{
+    struct config config;
+    struct lapse_error error;
+    expect(lapse_is_ok(load_file("[limits]\nbulk-requesters = user:ci  spiffe://example.org/ci/* *", &config, &error)));
+    expect_eq(load_file("[limits]\nbulk-requesters = user:ci ci/deploy", &config, &error).code, LAPSE_INVALID_ARGUMENT);
+    expect_not_null(strstr(error.message, "full names"), "%s", error.message);
+}
+
 Test(config, variables_override_the_file_and_flags_override_variables)
 {
     struct config config;
