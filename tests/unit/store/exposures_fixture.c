@@ -167,3 +167,37 @@ void extend_grant(struct store *store, uint64_t number, uint64_t old, const char
                                                              .duration_ms = 10 * MINUTE_MS}}});
     expect_eq(fixture_state(store, number), GRANT_ACTIVE);
 }
+
+struct store *store_for_tasks(void)
+{
+    struct store *store = store_with_issuer();
+    struct slice all = S("*"), resources[] = {S("mcp/work/a"), all};
+    struct policy_rule rules[] = {{.name = S("work"), .budget = {.time_ms = HOUR_MS, .helpers = 4, .pause_ms = 1}},
+                                  {.name = S("rest")}};
+    for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+        rules[i].requesters = rules[i].subjects = (struct policy_patterns){&all, 1};
+        rules[i].resources = (struct policy_patterns){&resources[i], 1};
+        rules[i].automatic = true;
+        rules[i].delegation_depth = 3;
+    }
+    must_apply(store, give_roles("spiffe://a/*", ROLE_REQUESTER));
+    must_apply(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules)}));
+    add_point(store, "mcp", 1, "mcp/*");
+    add_point(store, "db", 2, "db/*");
+    return store;
+}
+
+struct store *store_with_task(bool has_ancestor)
+{
+    struct store *store = store_for_tasks();
+    must_apply(store, task_request(4, HELPER2, NULL, "db/x"));
+    struct command request = task_request(5, AGENT, NULL, "mcp/*");
+    request.request.terms.ticket = S("T-5");
+    must_apply(store, request);
+    must_apply(store, has_ancestor ? task_delegate(2, 5, AGENT, AGENT) : task_request(2, AGENT, NULL, "mcp/work/a"));
+    request = task_request(3, AGENT, HELPER, "db/x");
+    request.request.terms.duration_ms = 10 * MINUTE_MS;
+    const struct grant helper = task_create_grant(store, request, T0);
+    expect(task_has(&helper, 2) && helper.state == GRANT_ACTIVE);
+    return store;
+}

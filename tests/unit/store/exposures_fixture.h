@@ -41,5 +41,10 @@ struct listing list_exposures(const struct store *store, struct exposure_selecto
 /* Returns the only open exposure. */
 struct exposure only_exposure(const struct store *store);
 void extend_grant(struct store *store, uint64_t number, uint64_t old, const char *requester, const char *ticket);
+/* A grant on mcp/work/a starts a task. Instance 1 guards that resource, and instance 2 guards db/x. */
+struct store *store_for_tasks(void);
+/* Grant 2 is the root of a task, and is derived from grant 5 if `has_ancestor`. Grant 3 is a helper's grant in the
+ * task, on db/x. Grant 4 is outside the task. */
+struct store *store_with_task(bool has_ancestor);
 
 #endif

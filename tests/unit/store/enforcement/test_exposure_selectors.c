@@ -1,4 +1,5 @@
 /* The exposures that decide the outcome of each command (E7 in docs/design/exposures.md). */
+#include "proto/command/exposure_reasons.h"
 #include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "store/enforcement/limits.h"
@@ -284,43 +285,6 @@ Test(exposure_selectors, E7_a_session_with_an_unknown_grant_matches_if_a_descend
 }
 
 /* --- Tasks -------------------------------------------------------------------------------------------------------- */
-
-/* A grant on mcp/work/a starts a task. Instance 1 guards that resource, and instance 2 guards db/x. */
-static struct store *store_for_tasks(void)
-{
-    struct store *store = store_with_issuer();
-    struct slice all = S("*"), resources[] = {S("mcp/work/a"), all};
-    struct policy_rule rules[] = {{.name = S("work"), .budget = {.time_ms = HOUR_MS, .helpers = 4, .pause_ms = 1}},
-                                  {.name = S("rest")}};
-    for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
-        rules[i].requesters = rules[i].subjects = (struct policy_patterns){&all, 1};
-        rules[i].resources = (struct policy_patterns){&resources[i], 1};
-        rules[i].automatic = true;
-        rules[i].delegation_depth = 3;
-    }
-    must_apply(store, give_roles("spiffe://a/*", ROLE_REQUESTER));
-    must_apply(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules)}));
-    add_point(store, "mcp", 1, "mcp/*");
-    add_point(store, "db", 2, "db/*");
-    return store;
-}
-
-/* Grant 2 is the root of a task, and is derived from grant 5 if `has_ancestor`. Grant 3 is a helper's grant in the
- * task, on db/x. Grant 4 is outside the task. */
-static struct store *store_with_task(bool has_ancestor)
-{
-    struct store *store = store_for_tasks();
-    must_apply(store, task_request(4, HELPER2, NULL, "db/x"));
-    struct command request = task_request(5, AGENT, NULL, "mcp/*");
-    request.request.terms.ticket = S("T-5");
-    must_apply(store, request);
-    must_apply(store, has_ancestor ? task_delegate(2, 5, AGENT, AGENT) : task_request(2, AGENT, NULL, "mcp/work/a"));
-    request = task_request(3, AGENT, HELPER, "db/x");
-    request.request.terms.duration_ms = 10 * MINUTE_MS;
-    const struct grant helper = task_create_grant(store, request, T0);
-    expect(task_has(&helper, 2) && helper.state == GRANT_ACTIVE);
-    return store;
-}
 
 Test(exposure_selectors, E7_the_end_of_a_task_covers_its_helpers_also_after_its_root_has_expired)
 {
