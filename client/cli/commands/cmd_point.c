@@ -8,7 +8,7 @@ static const struct cli_flag agent_flags[] = {
     {
         .name = "check",
         .kind = CLI_SWITCH,
-        .help = "validate the configuration, list unreachable maps and PAM services that need no grant, then exit",
+        .help = "validate the configuration, list the ways in which a user could bypass the agent, then exit",
     },
     {.name = "example", .kind = CLI_SWITCH, .help = "print an example configuration, then exit"},
     {

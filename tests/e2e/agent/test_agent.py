@@ -435,6 +435,28 @@ action.* = write
                 output = harness.run(LAPSE, "agent", "--config", config, "--check").stdout
                 self.assertEqual("map home: warning" in output, warns, output)
 
+    def test_the_check_warns_about_a_port_that_any_account_can_take(self):
+        if harness.run("unshare", "--map-root-user", "--net", "true", check=False).returncode != 0:
+            self.skipTest("requires a network namespace")
+        head, config = (self.dir / "agent.conf").read_text().partition("[http]")[0], self.dir / "port.conf"
+        script = 'echo "$0" >/proc/sys/net/ipv4/ip_unprivileged_port_start && exec "$@"'
+        for section in "http", "ext_authz":
+            for address, start, warns in [
+                ("127.0.0.1:1023", 1024, False),
+                ("127.0.0.1:1024", 1024, True),
+                ("[::1]:7480", 1024, True),
+                ("[::1]:7480", 8000, False),
+                ("127.0.0.1:748", 0, True),
+                ("unix:/run/agent:7480", 0, False),
+            ]:
+                with self.subTest(section=section, address=address, start=start):
+                    config.write_text(f"{head}[{section}]\nlisten = {address}\n")
+                    check = LAPSE, "agent", "--config", config, "--check"
+                    output = harness.run(
+                        "unshare", "--map-root-user", "--net", "sh", "-c", script, start, *check
+                    ).stdout
+                    self.assertEqual(re.findall(r"(\w+)\.listen: warning", output), [section] * warns, output)
+
     def test_a_link_cannot_inject_html_or_a_command_into_a_denial(self):
         for port in (self.nginx_port, self.haproxy_port):
             status, headers, body = self.through(port, "/reports/%3Cb%3E$(id)'.html")
