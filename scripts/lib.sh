@@ -41,7 +41,7 @@ packages=("${core_build_packages[@]}" libhttp-parser-dev libpam0g-dev libpq-dev)
 # The packages that scripts/build-libraft needs.
 libraft_packages=(autoconf automake ca-certificates libtool make)
 # The packages that the tests of the core need. install_quietly prevents the servers in these packages from starting.
-core_test_packages=(abigail-tools nftables nginx haproxy caddy sudo openssh-client etcd-server faketime
+core_test_packages=(abigail-tools nftables nginx haproxy caddy php-fpm sudo openssh-client etcd-server faketime
   black clang-format-19 pyflakes3
   golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
   golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc

@@ -114,6 +114,43 @@ say "docs/guides/tutorial-*.md"
 [ "$(grep -oE 'NO_GRANT|^the reports' "$work/printed" | tr '\n' ' ')" = "NO_GRANT the reports NO_GRANT " ] ||
   die "nginx must admit dev1 only between the approval and the revocation"
 
+say "a site behind nginx survives a crash, and other accounts cannot reach it: docs/guides/enforcement.md"
+runbook docs/guides/enforcement.md "Protect a site with nginx" | on_machine web1
+on_machine web1 <<'END'
+socket=/run/nginx-sites/reports.sock
+echo "server { include snippets/lapse-site.conf; listen unix:$socket; return 204; }" >/etc/nginx/conf.d/application.conf
+status() { curl -so /dev/null -w '%{http_code}' "$@" http://localhost:8080/reports/q2; }
+systemctl restart nginx
+[ "$(status) $(status --user dev1:secret)" = '401 403' ]
+grant=$(lapse request --resource web/reports/q2 --action read --duration 15m --reason "next quarter" --output id --profile dev1)
+lapse approve "$grant" --profile operator
+systemctl kill --signal=KILL nginx
+until [ "$(systemctl is-failed nginx)" = failed ]; do sleep 0.1; done
+systemctl start nginx
+[ "$(status --user dev1:secret)" = 204 ]
+runuser -u www-data -- curl -sS --unix-socket "$socket" http://localhost/
+! runuser -u nobody -- curl -s --unix-socket "$socket" http://localhost/ || exit 1
+lapse revoke "$grant" --reason "read" --profile operator
+END
+
+say "the agent's unit allows port 748, which other accounts cannot take"
+on_machine web1 <<'END'
+listen_as_nobody() { runuser -u nobody -- perl -MIO::Socket::INET -e "exit !IO::Socket::INET->new(LocalAddr => '127.0.0.1:$1', Listen => 1, ReuseAddr => 1)"; }
+cp /etc/lapse/agent.conf socket.conf
+sed -i 's,^listen = unix:/run/lapse-agent/http.sock,listen = 127.0.0.1:748,' /etc/lapse/agent.conf
+systemctl stop lapse-agent
+systemctl start lapse-agent
+curl -sS --fail --retry 30 --retry-delay 1 http://127.0.0.1:748/readyz
+systemctl restart lapse-agent
+timeout 60 sh -c 'until journalctl --unit lapse-agent --output cat | grep kept_sessions=; do sleep 0.1; done'
+curl -sS --fail http://127.0.0.1:748/readyz
+systemctl stop lapse-agent
+listen_as_nobody 7480
+! listen_as_nobody 748 || exit 1
+cat socket.conf >/etc/lapse/agent.conf
+systemctl start lapse-agent
+END
+
 say "an invalid configuration is rejected, and a killed node restarts"
 on_machine web1 <<'END'
 conf=/etc/lapse/lapsed.conf

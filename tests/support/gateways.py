@@ -1,9 +1,11 @@
 """Runs oauth2-proxy, a web server and its agent with the configurations in dist/oauth2-proxy/."""
 
+import socket
+
 from tests.support import documents, harness
-from tests.support.harness import eventually, free_ports
+from tests.support.harness import eventually
 from tests.support.proxies import Process, fetch, shipped, write_nginx
-from tests.support.reverse_proxies import SHA_OF_PW, ReverseProxy
+from tests.support.reverse_proxies import AGENT_SOCKET, SHA_OF_PW, ReverseProxy
 
 GUIDE = "docs/guides/web-applications.md"
 HOST = "127.0.0.2"  # Browsers share cookies among the ports of a host, so the application has its own address.
@@ -20,7 +22,7 @@ class Gateway(ReverseProxy):
     forwards_authorization = True  # The login is a cookie, so that header belongs to the application.
 
     def __init__(self, cluster, application_port, site=None, payroll_port=None):
-        self.site, self.login_port = site, free_ports(1)[0]
+        self.site = site
         super().__init__(cluster, application_port, payroll_port=payroll_port)
         self.create_cookie_secret()
         self.login = Process("oauth2-proxy", self.dir, "oauth2-proxy", *self.configure_login())
@@ -36,7 +38,8 @@ class Gateway(ReverseProxy):
     def start_login(self):
         def is_ready():
             assert self.login.process.poll() is None, self.login.log()
-            return fetch(self.login_port, "/ping")[0] == 200
+            with socket.socket(socket.AF_UNIX) as client:
+                return client.connect_ex(f"{self.dir}/prometheus.sock") == 0
 
         self.login.start()
         eventually("oauth2-proxy is ready", is_ready)
@@ -59,7 +62,7 @@ class Gateway(ReverseProxy):
 
     def configure_login(self):
         self.write("client-secret", "secret")
-        changes = {"/etc/oauth2-proxy": str(self.dir), "127.0.0.1:4180": f"127.0.0.1:{self.login_port}"}
+        changes = dict.fromkeys(("/etc/oauth2-proxy", "/run/oauth2-proxy"), str(self.dir))
         if self.site:
             changes["https://login.corp.example"] = self.site.issuer.url
             changes["prometheus.example.org"] = f"{HOST}:{self.site.gateway_port}"
@@ -87,7 +90,7 @@ class Gateway(ReverseProxy):
     def edit_site(self, changes):
         if self.site:
             changes |= {self.shipped_name: HOST, self.shipped_upstream: f"127.0.0.1:{self.sites['wiki.example']}"}
-        return self.read_example(self.file, {"127.0.0.1:4180": f"127.0.0.1:{self.login_port}"} | changes)
+        return self.read_example(self.file, {"/run/oauth2-proxy": str(self.dir)} | changes)
 
 
 class Nginx(Gateway):
@@ -95,7 +98,7 @@ class Nginx(Gateway):
     serves_further_routes = False
 
     def configure(self):
-        listen, changes = "listen 443 ssl http2;", {"unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.agent_port}"}
+        listen, changes = "listen 443 ssl http2;", {f"unix:{AGENT_SOCKET}": f"127.0.0.1:{self.agent_port}"}
         if self.site:
             certificate, key, _ = self.cluster.pki.files("gateway")
             changes |= {
@@ -115,7 +118,7 @@ class Caddy(Gateway):
         self.h2_port = self.port
         first_line = f"https://{self.shipped_name} {{"
         changes = {
-            "127.0.0.1:7480": f"127.0.0.1:{self.agent_port}",
+            f"unix/{AGENT_SOCKET}": f"127.0.0.1:{self.agent_port}",
             "protocols h1 h2": "protocols h1 h2 h2c",
             "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
         }

@@ -1,6 +1,6 @@
 """Runs each supported reverse proxy and its agent with the configuration in dist/. Only addresses, host names and
-file names are changed, and the application's section is repeated for each further site. Each copy is merged with what
-a real site has: a security header, a further route for /api/ and, in nginx, an error page."""
+file names are changed, and the application's section is repeated for each further site. Each copy also gets what an
+existing merged site has: a security header, a further route for /api/ and, in nginx, an error page."""
 
 import base64
 import copy
@@ -11,7 +11,7 @@ import shutil
 
 import yaml
 
-from tests.support import harness
+from tests.support import documents, harness
 from tests.support.harness import LAPSE, ROOT, eventually, free_ports
 from tests.support.proxies import Process, fetch, replace, user, write_nginx
 
@@ -19,6 +19,8 @@ BCRYPT_OF_PW = "$2b$04$FO.ltAQRw5xzFCBCrjrdLuZvi2rJa7eRuDxIqqMnHbsvi7dDWLUcy"
 SHA_OF_PW = "{SHA}" + base64.b64encode(hashlib.sha1(b"pw").digest()).decode()
 USERS = "dev1", "dev2"
 PUBLIC_HOST = "shop.example"
+GUIDE = "docs/guides/enforcement.md"
+AGENT_SOCKET = "/run/lapse-agent/http.sock"
 
 
 def split_at(text, marker):
@@ -43,7 +45,7 @@ class ReverseProxy:
     changes = {}  # Further replacements, by the name of the shipped file.
     subject = "user:${header:X-Forwarded-User}"
     forwards_authorization = False
-    serves_grpc = False  # Traefik and Envoy use HTTP/2 for `payroll_port`.
+    serves_grpc = False  # The proxy uses HTTP/2 for `payroll_port`.
     closes_streams = True
     serves_further_routes = True  # A further route serves a user with a grant without any directive of the example.
 
@@ -140,15 +142,28 @@ class ReverseProxy:
     def read_example(self, file, changes):
         """Returns a shipped file with the recipes enabled and the replacements applied."""
         text = (ROOT / file).read_text()
+        if "site" in self.recipes:
+            address = f"proxy_pass http://{self.shipped_upstream};"
+            text = replace(text, {address: "", "/run/nginx-sites/": f"{self.dir}/site-"})
         for recipe in self.recipes:
             text = re.sub(rf"(?m)^(\s*)#{recipe} ", r"\1", text)
         return replace(replace(text, self.changes.get(file, {})), changes).replace("10.0.0.9", "127.0.0.1")
 
     def agent_settings(self):
         """Returns the settings that the comment at the top of the shipped file prescribes."""
-        lines = re.findall(r"^#   (\[\w+\]|[\w-]+ = .*)$", (ROOT / self.file).read_text(), re.MULTILINE)
-        text = re.sub(r"listen = .*(7480|http.sock)", f"listen = 127.0.0.1:{self.agent_port}", "\n".join(lines))
+        text = re.sub(r"listen = .*(748|http.sock)", f"listen = 127.0.0.1:{self.agent_port}", self.shipped_settings())
         return re.sub(r"ports = \d+", f"ports = {self.listening_ports()}", text)
+
+    @classmethod
+    def shipped_settings(cls):
+        return "\n".join(re.findall(r"^#   (\[\w+\]|[\w-]+ = .*)$", (ROOT / cls.file).read_text(), re.MULTILINE))
+
+    def documented_agent_settings(self):
+        """Returns the shipped settings with a Unix socket in `dir`, and the guide's map. `agent_port` serves only the
+        metrics and the health checks."""
+        settings = replace(self.shipped_settings(), {"/run/lapse-agent": str(self.dir), "8080": str(self.port)})
+        site_map = documents.block(GUIDE, "[map reports]", heading="## Configure the web proxy")
+        return f"scope = web/*\n[metrics]\nlisten = 127.0.0.1:{self.agent_port}\n{settings}\n{site_map}"
 
     def listening_ports(self):
         return f"{self.port}, {self.h2_port}, {self.tls_port}"
@@ -172,10 +187,34 @@ class ReverseProxy:
         shared = {listen: f"listen 127.0.0.1:{self.port}; listen 127.0.0.1:{self.h2_port} http2;"}
         tls = f"listen 127.0.0.1:{self.tls_port} ssl http2;"
         tls += f" ssl_certificate {self.certificate}; ssl_certificate_key {self.key};"
-        servers = [self.copy_site(server, name, shared) for name in (*self.sites, "*.apps.example")]
+        servers = {name: self.copy_site(server, name, shared) for name in (*self.sites, "*.apps.example")}
+        if self.serves_grpc:  # These are the changes that the guide lists.
+            headers = r"(?m)^    proxy(_set_header (?!Upgrade|Connection).*)"
+            grpc = re.sub(headers, r"\g<0> grpc\1", servers["payroll.example"])
+            servers["payroll.example"] = re.sub(r"proxy_pass http://([\d.:]+;)", r"grpc_pass \1", grpc)
+        servers = [*servers.values(), *(self.nginx_site(head, name) for name in self.sites if "site" in self.recipes)]
         servers.append(self.copy_site(server, "payroll.example alias.example", {listen: tls}))
         public = f"location / {{ proxy_pass http://127.0.0.1:{self.sites['wiki.example']}; }}"
         return head + "".join(servers) + f"server {{ {shared[listen]} server_name {PUBLIC_HOST}; {public} }}\n"
+
+    def nginx_site(self, example, name):
+        """Returns a site's own server block, which listens on the socket that `example` names."""
+        socket = re.search(r"upstream \w+_site { server (\S+);", example)[1]
+        return f"""server {{
+            include {ROOT}/dist/nginx/site.conf;
+            listen {socket};
+            server_name {name};
+            {self.site_directives(name)}
+        }}"""
+
+    def site_directives(self, name):
+        return f"""location / {{
+            proxy_pass http://127.0.0.1:{self.sites[name]};
+            proxy_http_version 1.1;
+            proxy_set_header Host $host;
+            proxy_set_header Upgrade $http_upgrade;
+            proxy_set_header Connection $http_connection;
+        }}"""
 
     def repeat_caddy_site(self, text, first_line):
         """Repeats the site block, which begins with `first_line`."""
@@ -226,7 +265,7 @@ class Nginx(ReverseProxy):
         site = self.read_example(
             self.file,
             {
-                "unix:/run/lapse-agent/http.sock": f"127.0.0.1:{self.check_port}",
+                f"unix:{AGENT_SOCKET}": f"127.0.0.1:{self.check_port}",
                 "/etc/nginx/users": str(self.write_users(":{PLAIN}pw")),
             },
         )
@@ -241,7 +280,7 @@ class HAProxy(ReverseProxy):
         text = self.read_example(
             self.file,
             {
-                "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
+                "127.0.0.1:748": f"127.0.0.1:{self.check_port}",
                 "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
                 "change-me": "pw\n    user dev2 insecure-password pw",
             },
@@ -280,13 +319,16 @@ class Caddy(ReverseProxy):
         text = self.read_example(
             self.file,
             {
-                "127.0.0.1:7480": f"127.0.0.1:{self.check_port}",
+                f"unix/{AGENT_SOCKET}": f"127.0.0.1:{self.check_port}",
                 "protocols h1 h2": "protocols h1 h2 h2c",
                 "admin off": "admin off\n\tauto_https off\n\tgrace_period 1ms",
                 "/etc/caddy/users": str(self.write_users(f" {BCRYPT_OF_PW}")),
             },
         )
         text = self.repeat_caddy_site(text, f"http://{self.shipped_name}:8080 {{\n\tbind 127.0.0.1")
+        if self.serves_grpc:
+            upstream = f"127.0.0.1:{self.sites['payroll.example']}"
+            text = replace(text, {upstream: f"h2c://{upstream}"})
         return "run", "--config", self.write("Caddyfile", text)
 
 
@@ -305,7 +347,7 @@ class Traefik(ReverseProxy):
         shutil.copytree(ROOT / "dist/traefik/plugins-local", self.dir / "plugins-local")
         users = self.write_users(f":{SHA_OF_PW}")
         text = self.read_example(
-            self.file, {"127.0.0.1:7480": f"127.0.0.1:{self.check_port}", "/etc/traefik/users": str(users)}
+            self.file, {"127.0.0.1:748": f"127.0.0.1:{self.check_port}", "/etc/traefik/users": str(users)}
         )
         # Traefik merges the files of a directory, and accepts a middleware that several of them define identically.
         routes = self.dir / "routes"
@@ -325,7 +367,7 @@ http:
     security: {{headers: {{frameDeny: true}}}}
 """
         )
-        tls = {" application": " secure", "      service:": "      tls: {}\n      service:"}
+        tls = {" application": " secure", "      priority:": "      tls: {}\n      priority:"}
         (routes / "tls.yml").write_text(self.copy_site(text, "payroll.example", tls))
         transport = "transport: {lifeCycle: {graceTimeOut: 1ms}}"
         static = self.read_example(
@@ -393,7 +435,7 @@ class Envoy(ReverseProxy):
             host["response_headers_to_add"] = [{"header": {"key": "x-frame-options", "value": "DENY"}}]
             host["routes"].insert(0, {"match": {"prefix": "/api/"}, "route": {"cluster": host["name"]}})
         disabled = {"@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig", "disabled": True}
-        hosts[-1]["typed_per_filter_config"] = dict.fromkeys(("passwords", "jwt", "lapse"), disabled)
+        hosts[-1]["typed_per_filter_config"] = dict.fromkeys(("passwords", "jwt", "lapse", "permitted"), disabled)
 
         shared = copy.deepcopy(secure) | {"name": "shared"}
         del shared["filter_chains"][0]["transport_socket"]
@@ -414,4 +456,5 @@ class EnvoyGrpc(Envoy):
 
     def select_transport(self, filters, clusters):
         parts = yaml.safe_load(self.read_example(self.file, {"/run/lapse-agent": str(self.dir)}))
-        filters[-2:-1], clusters[:1] = parts["http_filters"], parts["clusters"]
+        index = [each["name"] for each in filters].index("lapse")
+        filters[index : index + 1], clusters[:1] = parts["http_filters"], parts["clusters"]

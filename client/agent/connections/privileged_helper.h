@@ -1,7 +1,7 @@
 /* A small privileged process that closes TCP connections for the unprivileged agent.
  *
- *   agent (no capability) --socketpair: request to close--> helper (CAP_NET_ADMIN; read, write and exit) --> kernel
- *          '<------------------ success or an errno -----------'
+ *   agent (no CAP_NET_ADMIN) --socketpair: request to close--> helper (CAP_NET_ADMIN; read, write and exit) --> kernel
+ *          '<------------------ success or an errno --------------'
  *
  * It is forked before the agent reads any external input, and exits with the agent. It verifies each request itself: it
  * closes only connections on the ports that it was started with, and never a listener. An attacker who controls the

@@ -9,5 +9,5 @@ set -euo pipefail
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
-install_missing wrk
+install_missing php-fpm wrk
 run_pytest "$root"/tests/e2e/agent/test_{conformance_current,examples,proxy_streams,envoy}.py "$@"

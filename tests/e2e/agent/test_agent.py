@@ -157,7 +157,7 @@ action.* = write
                 "dist/haproxy/lapse.cfg",
                 {
                     "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
-                    "127.0.0.1:7480": f"127.0.0.1:{cls.http_port}",
+                    "127.0.0.1:748": f"127.0.0.1:{cls.http_port}",
                     "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}",
                     "127.0.0.1:8081": f"127.0.0.1:{cls.application.server_port}",
                     "user dev1 insecure-password change-me": "user dev1 insecure-password pw",

@@ -6,6 +6,7 @@ import pytest
 
 from tests.e2e.agent.conformance import Conformance
 from tests.e2e.agent.connection_reuse import ConnectionReuse
+from tests.e2e.agent.php_site import CaddySite, PhpSite
 from tests.support import reverse_proxies
 
 pytestmark = pytest.mark.external
@@ -25,6 +26,10 @@ class EnvoyTest(Conformance, unittest.TestCase):
 
 class EnvoyGrpcTest(Conformance, unittest.TestCase):
     proxy_class = reverse_proxies.EnvoyGrpc
+
+
+class CaddyPhpTest(PhpSite, unittest.TestCase):
+    proxy_class = CaddySite
 
 
 class EnvoyReuseTest(ConnectionReuse, unittest.TestCase):

@@ -109,7 +109,7 @@ action = read
                 "dist/haproxy/lapse.cfg",
                 {
                     "/usr/share/lapse/haproxy/lapse.lua": str(ROOT / "dist/haproxy/lapse.lua"),
-                    "127.0.0.1:7480": f"127.0.0.1:{cls.agent_port}",
+                    "127.0.0.1:748": f"127.0.0.1:{cls.agent_port}",
                     "127.0.0.1:8080": f"127.0.0.1:{cls.haproxy_port}\n"
                     f"    bind 127.0.0.1:{cls.accept_proxy_port} accept-proxy",
                     "127.0.0.1:8081": f"127.0.0.1:{cls.application.port}",

@@ -10,10 +10,9 @@ from jwcrypto import jwk, jwt
 
 from tests.e2e.agent.conformance import CREDENTIALS, encode_http2, read_http2_response, receives
 from tests.e2e.agent.sites import Site, is_flowing
-from tests.support import documents
 from tests.support.harness import eventually, principal
 from tests.support.login_cluster import Issuer, LoginCluster, Person
-from tests.support.proxies import fetch, replace, user
+from tests.support.proxies import fetch, user
 from tests.support.reverse_proxies import SHA_OF_PW, Envoy, EnvoyGrpc
 
 pytestmark = pytest.mark.external
@@ -32,14 +31,10 @@ def wait_for_challenge(proxy, host="wiki.example"):
 
 
 class DocumentedEnvoy(Envoy):
-    """The example and the guide's settings, with only other ports and directories."""
+    """The example, its settings and the guide's map, with only other ports and directories."""
 
     def agent_settings(self):
-        settings = documents.block(
-            "docs/guides/enforcement.md", "proxy = envoy", heading="### Protect a site with Envoy"
-        )
-        settings = replace(settings, {"/run/lapse-agent": str(self.dir), "8080": str(self.port)})
-        return f"scope = web/*\n[metrics]\nlisten = 127.0.0.1:{self.agent_port}\n{settings}"
+        return self.documented_agent_settings()
 
     def configure(self):
         self.write_users(f":{SHA_OF_PW}")

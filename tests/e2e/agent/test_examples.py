@@ -3,9 +3,11 @@
 
 import concurrent.futures
 import contextlib
+import http.server
 import os
 import re
 import shutil
+import threading
 import time
 
 import pytest
@@ -14,8 +16,8 @@ from tests.e2e.agent import conformance
 from tests.e2e.agent.conformance import CREDENTIALS, MEANINGS, WEBSOCKET, interpretations
 from tests.e2e.agent.sites import Site, is_flowing
 from tests.support import gateways, reverse_proxies
-from tests.support.harness import ROOT, run
-from tests.support.proxies import user
+from tests.support.harness import ROOT, eventually, run
+from tests.support.proxies import Application, user
 
 pytestmark = pytest.mark.external
 
@@ -33,14 +35,15 @@ EXAMPLES = {
 RECIPES = "public", "balancer"
 ROWS = [(name, recipe) for name in EXAMPLES for recipe in ("plain", *RECIPES)]
 ROWS.remove(("caddy_debian", "balancer"))
+ROWS += ("nginx", "site"), ("nginx_sso", "site")
 LOGIN = tuple(user("dev1").items())
 
 
-def start_site(stack, name, recipe):
+def start_site(stack, name, recipe, **attributes):
     """Returns a running example, in which dev1 has a grant for /start."""
     if name.endswith("_sso") and not shutil.which("oauth2-proxy"):
         pytest.skip("requires oauth2-proxy")
-    started = Site(stack, EXAMPLES[name].variant(recipes=(recipe,)))
+    started = Site(stack, EXAMPLES[name].variant(recipes=(recipe,), **attributes))
     started.grant = started.proxy.grant("/start")
     return started
 
@@ -149,6 +152,12 @@ def test_only_the_address_that_a_trusted_balancer_appends_satisfies_a_binding(si
         assert send(site, "/office", *headers, source="127.0.0.2") == []
 
 
+def test_a_further_route_receives_no_forged_address(site):
+    site.proxy.grant("/api/office")
+    received = send(site, "/api/office", *LOGIN, ("X-Forwarded-For", "198.51.100.9, 192.0.2.7"))
+    assert len(received) == (2 if site.proxy.serves_further_routes else 0) and "198.51.100.9" not in str(received)
+
+
 def test_a_revocation_succeeds_only_if_the_websocket_is_closed(site):
     grant, client = site.proxy.grant("/stream/1"), site.connect()
     headers = CREDENTIALS | WEBSOCKET | {"X-Forwarded-For": "192.0.2.7"}
@@ -157,6 +166,71 @@ def test_a_revocation_succeeds_only_if_the_websocket_is_closed(site):
     assert is_flowing(client, server)
     site.revoke(grant, 0 if site.proxy.closes_streams else conformance.EXIT_NOT_ENDED)
     assert is_flowing(client, server) != site.proxy.closes_streams
+
+
+@pytest.mark.parametrize("name", ["haproxy", "caddy", "caddy_debian", "caddy_sso", "traefik", "envoy"])
+def test_a_status_200_without_the_agents_decision_permits_nothing(name):
+    """Another server takes the agent's address, and returns the request's headers with the status 200."""
+    checks = []
+
+    class Reflector(Application.Handler):
+        def do_GET(self):
+            checks.extend([self.path] if self.path.startswith("/auth") else [])
+            self.send_response(200)
+            for header in filter(lambda header: header.lower().startswith("x-"), self.headers):
+                self.send_header(header, self.headers[header])
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+    def is_checked_by_the_reflector():
+        assert send(site, "/start", *LOGIN, ("X-Lapse-Decision", "permit")) == []
+        return len(checks) >= 2
+
+    with contextlib.ExitStack() as stack:
+        site = start_site(stack, name, "plain")
+        assert len(send(site, "/start", *LOGIN)) == 2
+        site.proxy.agent.stop()
+        server = stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", site.proxy.agent_port), Reflector))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        stack.callback(server.shutdown)
+        eventually("the proxy sends its checks to the other server", is_checked_by_the_reflector)
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_no_local_account_can_take_the_address_of_a_check(name):
+    """Only root can create a directory in /run."""
+    settings = EXAMPLES[name].shipped_settings() + (ROOT / "dist/oauth2-proxy/oauth2-proxy.cfg").read_text()
+    addresses = re.findall(r'(?m)^(?:listen|http_address) = "?([^"#\n]+)', settings)
+    assert len(addresses) == 2
+    for address in addresses:
+        assert re.match("unix:/+run/[^/]+/", address) or int(address.rpartition(":")[2]) < 1024
+
+
+@pytest.mark.parametrize("name", ["nginx", "nginx_sso"])
+def test_a_rewrite_in_the_example_does_not_send_the_check_to_the_application(name):
+    changes = {EXAMPLES[name].file: {"satisfy all;": "satisfy all; rewrite ^ /start last;"}}
+    with contextlib.ExitStack() as stack:
+        site = start_site(stack, name, "plain", changes=changes)
+        assert len(send(site, "/start", *LOGIN)) == 2
+        assert send(site, "/start") == send(site, "/start", *user("dev2").items()) == []
+
+
+@pytest.mark.parametrize("name", ["nginx", "nginx_sso"])
+def test_nginx_leaves_the_limit_of_an_upload_to_the_site_but_stores_no_rejected_upload(name):
+    """The client never sends the body."""
+
+    def announce_upload(size, login):
+        headers = {"Host": "wiki.example", "Accept": "text/html", "Content-Length": size} | login
+        return site.get("/stream/1", headers.items()).status
+
+    def site_directives(self, host):
+        return "client_max_body_size 10m; location / { return 204; }"
+
+    with contextlib.ExitStack() as stack:
+        site = start_site(stack, name, "site", site_directives=site_directives)
+        site.proxy.grant("/stream/1")
+        assert [announce_upload(size, user("dev1")) for size in (5 << 20, 50 << 20)] == [204, 413]
+        assert [announce_upload(50 << 20, login) for login in (user("dev2"), {})] == [403, 401]
 
 
 def test_haproxy_keeps_an_idle_websocket_beyond_its_other_timeouts():
@@ -193,10 +267,11 @@ def test_traefik_removes_a_bearer_token_after_the_check():
 
 def test_every_recipe_has_a_test():
     """test_envoy.py runs the recipes that only Envoy has."""
+    further = {"envoy": ("tls", "certificates", "jwt"), "nginx": ("site",), "oauth2-proxy": ("site",)}
     for example in EXAMPLES.values():
         files = filter(lambda path: path.is_file(), (ROOT / example.file).parent.iterdir())
         tags = {tag for file in files for tag in re.findall(r"(?m)^\s*#(\w+) ", file.read_text())}
-        assert tags == {*RECIPES, *(("tls", "certificates", "jwt") if example.name == "envoy" else ())}
+        assert tags == {*RECIPES, *further.get((ROOT / example.file).parent.name, ())}
 
 
 @pytest.mark.parametrize("name", EXAMPLES)

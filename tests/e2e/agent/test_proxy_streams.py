@@ -1,4 +1,5 @@
-"""Tests that revocations close streams at Envoy and Traefik, which are taken from PATH."""
+"""Tests that revocations close streams at Envoy and Traefik, and gRPC calls also at Caddy and nginx. All but
+nginx are taken from PATH."""
 
 import concurrent.futures
 import contextlib
@@ -12,7 +13,7 @@ from tests.e2e.agent.conformance import CREDENTIALS, EXIT_NOT_ENDED, WEBSOCKET, 
 from tests.e2e.agent.sites import Site, is_flowing
 from tests.support.harness import eventually, principal
 from tests.support.proxies import user
-from tests.support.reverse_proxies import Envoy, EnvoyGrpc, Traefik
+from tests.support.reverse_proxies import Caddy, Envoy, EnvoyGrpc, Nginx, Traefik
 
 pytestmark = pytest.mark.external
 
@@ -46,7 +47,7 @@ def test_G5_streams_close_at_the_client_and_the_application(stack, proxy_class):
     assert all(is_flowing(*stream) for stream in others)
 
 
-@pytest.mark.parametrize("proxy_class", [Envoy, EnvoyGrpc, Traefik])
+@pytest.mark.parametrize("proxy_class", [Envoy, EnvoyGrpc, Traefik, Caddy, Nginx])
 def test_G5_grpc_streams_close_at_the_client_and_the_application(stack, proxy_class):
     contexts, is_resumed = queue.Queue(), threading.Event()
 
@@ -59,10 +60,15 @@ def test_G5_grpc_streams_close_at_the_client_and_the_application(stack, proxy_cl
     def open_call(name):
         grant = site.proxy.grant("/Feed/Follow", "payroll.example", ["post"], subject=principal(name))
         options = ("grpc.default_authority", "payroll.example"), ("grpc.use_local_subchannel_pool", 1)
-        channel = stack.enter_context(grpc.insecure_channel(f"127.0.0.1:{site.proxy.port}", options))
-        call = channel.unary_stream("/Feed/Follow")(b"", metadata=[("authorization", user(name)["Authorization"])])
+        channel = stack.enter_context(grpc.insecure_channel(f"127.0.0.1:{site.proxy.h2_port}", options))
+        metadata = ("authorization", user(name)["Authorization"]), ("x-forwarded-user", "oncall")
+        call = channel.unary_stream("/Feed/Follow")(b"", metadata=metadata)
         assert next(call) == b"first"
-        return grant, call, contexts.get()
+        context = contexts.get()
+        assert [tuple(each) for each in context.invocation_metadata() if each.key in dict(metadata)] == [
+            ("x-forwarded-user", name)
+        ]
+        return grant, call, context
 
     handler = grpc.method_handlers_generic_handler("Feed", {"Follow": grpc.unary_stream_rpc_method_handler(follow)})
     server = grpc.server(concurrent.futures.ThreadPoolExecutor(2), [handler])

@@ -183,6 +183,11 @@ class SingleSignOn:
                 self.assertTrue(url.startswith(f"{self.application}/"), (path, headers, url))
                 self.assertNotIn("\\", url)
 
+    def test_a_login_returns_to_a_long_link(self):
+        for size in 2600, 5000:
+            link = f"{BUILD_INFO}?expr={'a' * size}"
+            self.assertEqual(self.new_client().log_in(self.add_account("dev1"), link), (self.application + link, 200))
+
     def test_requests_are_rejected_while_oauth2_proxy_is_down(self):
         self.gateway.login.stop()
         try:
