@@ -211,6 +211,7 @@ class ReverseProxy:
         return f"""location / {{
             proxy_pass http://127.0.0.1:{self.sites[name]};
             proxy_http_version 1.1;
+            proxy_read_timeout 1h;
             proxy_set_header Host $host;
             proxy_set_header Upgrade $http_upgrade;
             proxy_set_header Connection $http_connection;
