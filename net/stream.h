@@ -12,11 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
-
-/* A certificate's period of validity, in Unix seconds. */
-struct validity {
-    int64_t from_s, until_s;
-};
+#include "net/validity.h"
 
 /* The peer's identity, from its verified certificate. */
 struct stream_peer {
@@ -29,7 +25,7 @@ struct stream_peer {
     bool login;
     int64_t login_certificate_end_s; /* Expiry of a login certificate in Unix seconds, or 0 for other certificates. */
     uint64_t login_signer;           /* ID of the node that signed a login certificate, or 0 for other certificates. */
-    struct validity validity;
+    struct validity validity;        /* The verified chain's validity, after which the connection is closed. */
 };
 
 struct stream;

@@ -1,6 +1,9 @@
 #include "net/http1/https_server.h"
 
+#include <openssl/err.h>
+
 #include "base/check.h"
+#include "net/tls/certificate.h"
 #include "net/tls/pem_file.h"
 
 /* --- Certificates ------------------------------------------------------------------------------------------------- */
@@ -13,16 +16,23 @@ static gnutls_x509_crt_t *copy_chain(gnutls_certificate_credentials_t credential
     return chain;
 }
 
-static struct validity validity_of(gnutls_certificate_credentials_t credentials)
+/* Gets the validity of the chain that handshakes send. Returns false if OpenSSL cannot parse a certificate. */
+static bool read_validity(gnutls_certificate_credentials_t credentials, struct validity *validity)
 {
-    unsigned n = 0;
-    gnutls_x509_crt_t *chain = copy_chain(credentials, &n);
-    const struct validity validity = {gnutls_x509_crt_get_activation_time(chain[0]),
-                                      gnutls_x509_crt_get_expiration_time(chain[0])};
-    for (unsigned i = 0; i < n; i++)
-        gnutls_x509_crt_deinit(chain[i]);
-    gnutls_free(chain);
-    return validity;
+    STACK_OF(X509) *chain = sk_X509_new_null();
+    gnutls_datum_t der;
+    bool is_parsed = true;
+    CHECK(chain != NULL);
+    for (unsigned i = 0; is_parsed && gnutls_certificate_get_crt_raw(credentials, 0, i, &der) == 0; i++) {
+        X509 *certificate = d2i_X509(NULL, &(const unsigned char *){der.data}, der.size);
+        is_parsed = certificate != NULL;
+        CHECK(!is_parsed || sk_X509_push(chain, certificate) > 0);
+    }
+    if (is_parsed)
+        *validity = certificate_chain_validity(chain);
+    sk_X509_pop_free(chain, X509_free);
+    ERR_clear_error();
+    return is_parsed;
 }
 
 lapse_result https_certificate_read(const struct tls_files *files, struct https_certificate *certificate,
@@ -37,11 +47,11 @@ lapse_result https_certificate_read(const struct tls_files *files, struct https_
         const gnutls_datum_t pem = {chain.data, (unsigned)chain.len}, key_pem = {secret.data, (unsigned)secret.len};
         CHECK(gnutls_certificate_allocate_credentials(&certificate->credentials) == GNUTLS_E_SUCCESS);
         int status = gnutls_certificate_set_x509_key_mem(certificate->credentials, &pem, &key_pem, GNUTLS_X509_FMT_PEM);
+        if (status >= 0 && !read_validity(certificate->credentials, &certificate->validity))
+            status = GNUTLS_E_CERTIFICATE_ERROR;
         if (status < 0)
             result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot serve HTTPS with %s and %s: %s", files->certificate,
                                 files->key, gnutls_strerror(status));
-        else
-            certificate->validity = validity_of(certificate->credentials);
     }
     buf_free(&chain);
     buf_wipe(&secret);

@@ -174,7 +174,7 @@ static lapse_result compute_validity(const struct login_signer *signer, const st
     if (until_s <= now_s)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot issue a certificate: %s has expired",
                           signer->validity.until_s <= now_s ? "this node's login signer" : "the login");
-    *validity = (struct validity){now_s - BACKDATE_S, until_s};
+    *validity = (struct validity){.from_s = now_s - BACKDATE_S, .until_s = until_s};
     return lapse_ok();
 }
 

@@ -68,7 +68,7 @@ static lapse_result write_pair(const char *dir, const char *name, EVP_PKEY *key,
 static struct validity days_from_now(uint32_t days)
 {
     int64_t now_s = (int64_t)time(NULL);
-    return (struct validity){now_s - BACKDATE_S, now_s + (int64_t)days * DAY_S};
+    return (struct validity){.from_s = now_s - BACKDATE_S, .until_s = now_s + (int64_t)days * DAY_S};
 }
 
 /* Restricts a CA to client certificates with standard extensions, which programs other than Lapse also enforce. */
@@ -96,7 +96,8 @@ static struct validity clamp_validity(const struct pki_authority *authority, uin
 {
     struct validity validity = days_from_now(days);
     int64_t end_s = certificate_validity(authority->certificate).until_s;
-    return (struct validity){validity.from_s, validity.until_s < end_s ? validity.until_s : end_s};
+    validity.until_s = validity.until_s < end_s ? validity.until_s : end_s;
+    return validity;
 }
 
 static bool fill_leaf(X509 *leaf, EVP_PKEY *key, const struct pki_authority *authority, const char *uri,

@@ -9,6 +9,7 @@
 #include <openssl/x509v3.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 /* Value of the login CA's marker extension. It is only informational, for tools that print the certificate. */
 #define MARK_TEXT "login authority"
@@ -24,6 +25,32 @@ struct validity certificate_validity(const X509 *certificate)
 {
     return (struct validity){.from_s = unix_seconds(X509_get0_notBefore(certificate)),
                              .until_s = unix_seconds(X509_get0_notAfter(certificate))};
+}
+
+struct validity certificate_ca_validity(const X509 *ca)
+{
+    struct validity validity = certificate_validity(ca);
+    BIO *subject = BIO_new(BIO_s_mem());
+    CHECK(subject != NULL);
+    /* This format escapes control characters and all bytes outside ASCII, and usually begins with the common name. */
+    if (X509_NAME_print_ex(subject, X509_get_subject_name(ca), 0, XN_FLAG_RFC2253) <= 0 ||
+        BIO_read(subject, validity.ca, sizeof validity.ca - 1) <= 0)
+        (void)snprintf(validity.ca, sizeof validity.ca, "no subject");
+    BIO_free(subject);
+    return validity;
+}
+
+struct validity certificate_chain_validity(const STACK_OF(X509) * chain)
+{
+    struct validity whole = certificate_validity(sk_X509_value(chain, 0));
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        const struct validity ca = certificate_validity(sk_X509_value(chain, i));
+        const int64_t from_s = max_i64(whole.from_s, ca.from_s);
+        if (ca.until_s < whole.until_s)
+            whole = certificate_ca_validity(sk_X509_value(chain, i));
+        whole.from_s = from_s;
+    }
+    return whole;
 }
 
 void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32])

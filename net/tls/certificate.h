@@ -16,6 +16,10 @@
 #define CERTIFICATE_OID_LOGIN_END CERTIFICATE_OID ".2"
 
 struct validity certificate_validity(const X509 *certificate);
+/* Like certificate_validity, but also sets the member `ca` to the certificate's subject. */
+struct validity certificate_ca_validity(const X509 *ca);
+/* Returns the period in which all certificates of a chain are valid. The chain must begin with its leaf. */
+struct validity certificate_chain_validity(const STACK_OF(X509) * chain);
 /* Computes the SHA-256 of the public key's SubjectPublicKeyInfo in DER. */
 void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32]);
 /* Extracts DOMAIN from a CA's URI SAN spiffe://DOMAIN. Returns false if there is no such name. */

@@ -64,10 +64,10 @@ void tls_identity_unref(struct tls_identity *identity);
 /* Return the identity's principal and its trust domain, such as "example.org". The strings belong to the identity. */
 const char *tls_identity_principal(const struct tls_identity *identity);
 const char *tls_identity_domain(const struct tls_identity *identity);
-/* Return the validity of the identity's certificate, and of the trusted CA that expires next. */
+/* Return the validity of the identity's certificate chain, and of the trusted CA that expires next. */
 struct validity tls_identity_validity(const struct tls_identity *identity);
 struct validity tls_identity_authority_validity(const struct tls_identity *identity);
-/* Returns true if both identities have the same certificate. */
+/* Returns true if both identities have the same certificate, and their chains expire at the same time. */
 bool tls_identity_same_certificate(const struct tls_identity *a, const struct tls_identity *b);
 
 /* The time against which certificates are validated, in milliseconds since the Unix epoch. It is the wall clock until

@@ -104,7 +104,7 @@ static lapse_result use_authorities(struct tls_identity *identity, const struct 
         CHECK(sk_X509_push(certificates, certificate) > 0);
         /* Record the validity of the CA that expires next. Ignore a CA that has already expired, because either its
          * successor is in the file or its certificates fail anyway. */
-        struct validity validity = certificate_validity(certificate);
+        struct validity validity = certificate_ca_validity(certificate);
         bool is_expired = validity.until_s * 1000 < tls_time_ms();
         if (!is_expired && (identity->authority.until_s == 0 || validity.until_s < identity->authority.until_s))
             identity->authority = validity;
@@ -270,6 +270,17 @@ static lapse_result check_own_certificate(struct tls_identity *identity, const c
                           : "issue a new one, or correct this machine's clock if it is ahead");
 }
 
+/* Records the validity of the whole chain, for which the CA file must be loaded, and fails if a CA has expired. */
+static lapse_result check_own_chain(struct tls_identity *identity, const char *path, struct lapse_error *error)
+{
+    identity->validity = tls_identity_compute_validity(identity);
+    if (identity->validity.ca[0] == '\0' || identity->validity.until_s * 1000 >= tls_time_ms())
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                      "%s of %s has expired: renew it, or correct this machine's clock if it is ahead",
+                      validity_name_certificate(identity->validity.ca).text, path);
+}
+
 /* Builds the chain that is sent with the certificate once, instead of in each handshake. It is the chain from the
  * certificate file or, if there is none, the intermediates from the CA file. The root is omitted, because a peer that
  * trusts it already has it and would spend a quarter of the handshake parsing it. */
@@ -364,6 +375,8 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
         result = load_authorities(loaded, files->ca_file, error);
     if (lapse_is_ok(result))
         result = load_deny_list(loaded, files->deny_list, error);
+    if (lapse_is_ok(result))
+        result = check_own_chain(loaded, files->certificate, error);
     if (lapse_is_ok(result))
         build_own_chain(loaded);
     ERR_clear_error();
@@ -504,6 +517,7 @@ static struct tls_identity *update_trust(const struct tls_identity *current, con
     }
     if (!lapse_is_ok(load_deny_list(next, files->deny_list, NULL)))
         add_denied_of(next, current);
+    next->validity = tls_identity_compute_validity(next);
     ERR_clear_error();
     return next;
 }
@@ -574,7 +588,7 @@ const char *tls_identity_domain(const struct tls_identity *identity)
 
 struct validity tls_identity_validity(const struct tls_identity *identity)
 {
-    return certificate_validity(SSL_CTX_get0_certificate(identity->context));
+    return identity->validity;
 }
 
 struct validity tls_identity_authority_validity(const struct tls_identity *identity)
@@ -584,5 +598,6 @@ struct validity tls_identity_authority_validity(const struct tls_identity *ident
 
 bool tls_identity_same_certificate(const struct tls_identity *a, const struct tls_identity *b)
 {
-    return X509_cmp(SSL_CTX_get0_certificate(a->context), SSL_CTX_get0_certificate(b->context)) == 0;
+    return X509_cmp(SSL_CTX_get0_certificate(a->context), SSL_CTX_get0_certificate(b->context)) == 0 &&
+           a->validity.until_s == b->validity.until_s;
 }

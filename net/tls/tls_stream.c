@@ -679,10 +679,10 @@ static void on_expiry_check(struct tls_stream *stream)
         /* The stream is closing. Clear the deadline, which would otherwise make the timer fire endlessly. */
         stream->expiry_check = 0;
     } else if (left_ms <= 0) {
-        (void)lapse_fail(&stream->close_reason, LAPSE_UNAUTHENTICATED,
-                         stream->peer.login ? "the login of %s has expired; log in again on that host"
-                                            : "the certificate of %s has expired; issue a new one for that host",
-                         stream->peer.address);
+        const struct validity_name name = validity_name_certificate(stream->peer.validity.ca);
+        (void)lapse_fail(&stream->close_reason, LAPSE_UNAUTHENTICATED, "%s of %s has expired; %s",
+                         stream->peer.login ? "the login" : name.text, stream->peer.address,
+                         stream->peer.login ? "log in again on that host" : "issue a new one for that host");
         begin_lingering(stream, true);
     } else {
         uint64_t wait = left_ms < EXPIRY_CHECK_MS_MAX ? (left_ms > 0 ? (uint64_t)left_ms : 1) : EXPIRY_CHECK_MS_MAX;

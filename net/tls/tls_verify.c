@@ -97,15 +97,17 @@ static bool is_untrusted_issuer(int code)
     }
 }
 
-static lapse_result explain_chain(int code, const char *source, struct lapse_error *error)
+static lapse_result explain_chain(X509_STORE_CTX *store, const char *source, struct lapse_error *error)
 {
+    const int code = X509_STORE_CTX_get_error(store);
     if (is_untrusted_issuer(code))
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: the certificate is signed by an untrusted CA; compare ca.pem on both sides", source);
     switch (code) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-        return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                          "%s: the certificate or its CA has expired; issue a new one for that host", source);
+        return lapse_fail(
+            error, LAPSE_UNAUTHENTICATED, "%s: %s has expired; issue a new one for that host", source,
+            validity_name_certificate(certificate_chain_validity(X509_STORE_CTX_get0_chain(store)).ca).text);
     case X509_V_ERR_CERT_NOT_YET_VALID:
         return lapse_fail(error, LAPSE_UNAUTHENTICATED,
                           "%s: the certificate is not valid yet: compare the clocks of both sides", source);
@@ -201,7 +203,7 @@ static lapse_result check_login(const STACK_OF(X509) * chain, bool server, const
                           "%s: the login signer does not name its node; create it with \"lapse pki login-signer\"",
                           source);
     peer->login_certificate_end_s = peer->validity.until_s;
-    peer->validity.until_s = end_s;
+    peer->validity = (struct validity){.from_s = peer->validity.from_s, .until_s = end_s};
     return lapse_ok();
 }
 
@@ -289,7 +291,7 @@ static lapse_result check_chain(const struct tls_identity *identity, const STACK
                           peer->principal);
     compute_thumbprint(leaf, peer->certificate_sha256, hex);
     hash_public_key(leaf, peer->key_sha256);
-    peer->validity = certificate_validity(leaf);
+    peer->validity = certificate_chain_validity(chain);
     result = check_kind(chain, server, domain, peer, error);
     return lapse_is_ok(result) ? check_denied(identity, chain, peer->principal, source, error) : result;
 }
@@ -326,7 +328,7 @@ static lapse_result verify_peer(X509_STORE_CTX *store, const struct tls_identity
     struct lapse_error *error = &stream->close_reason;
     bool server = SSL_is_server(stream->ssl) == 0; /* True if the peer is the server. */
     if (!verify_chain(store, identity, tls_time_ms() / 1000))
-        return explain_chain(X509_STORE_CTX_get_error(store), stream->peer.address, error);
+        return explain_chain(store, stream->peer.address, error);
     lapse_result result = check_chain(identity, X509_STORE_CTX_get0_chain(store), server, &stream->peer, error);
     if (lapse_is_ok(result) && server)
         result = check_expected(tls_dial_expect(stream->dial), stream->peer.principal, stream->peer.address, error);
@@ -431,6 +433,18 @@ bool tls_identity_trusts_own_issuer(const struct tls_identity *identity)
     return is_trusted;
 }
 
+struct validity tls_identity_compute_validity(const struct tls_identity *identity)
+{
+    X509_STORE_CTX *store = begin_own_verification(identity);
+    (void)verify_chain(store, identity, tls_time_ms() / 1000); /* A failure leaves the chain that could be built. */
+    const STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(store);
+    const struct validity validity = sk_X509_num(chain) > 0 ? certificate_chain_validity(chain)
+                                                            : certificate_validity(X509_STORE_CTX_get0_cert(store));
+    X509_STORE_CTX_free(store);
+    ERR_clear_error();
+    return validity;
+}
+
 static lapse_result verify_own(const struct tls_identity *identity, bool server, struct lapse_error *error)
 {
     struct stream_peer peer = {.address = ""};
@@ -443,7 +457,7 @@ static lapse_result verify_own(const struct tls_identity *identity, bool server,
         result = lapse_fail(error, LAPSE_UNAUTHENTICATED,
                             ": the certificate's issuer is not in the CA file; add it there on all machines first");
     else
-        result = explain_chain(X509_STORE_CTX_get_error(store), "", error);
+        result = explain_chain(store, "", error);
     X509_STORE_CTX_free(store);
     ERR_clear_error();
     return result;

@@ -86,7 +86,7 @@ static lapse_result prepare_register_certificate(const struct unary_request *req
     if (!lapse_is_ok(result))
         return result;
     struct command command = {.type = COMMAND_REGISTER_CERTIFICATE,
-                              .register_certificate.expires_ms = call->certificate_expires_ms};
+                              .register_certificate.expires_ms = call->certificate.until_s * 1000};
     return parse_command(call, &command, message.request_id, NULL, error);
 }
 

@@ -4,7 +4,6 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/shared/expiry.h"
 #include "node/shared/metrics.h"
@@ -39,12 +38,23 @@ void core_set_reload_error(struct core *core, enum core_certificate which, const
     metric_set(METRIC_CERTIFICATE_REJECTED, core_reload_error(core) != NULL);
 }
 
-int64_t core_first_certificate_expiry_s(const struct core *core)
+static struct validity pick_earlier(struct validity a, struct validity b)
 {
-    int64_t first_s = tls_identity_validity(peers_identity(core->peers)).until_s;
-    if (core->config.login.host[0] != '\0')
-        first_s = min_i64(first_s, min_i64(core->login_signer.until_s, core->login_presented.until_s));
-    return core->config.scim.host[0] != '\0' ? min_i64(first_s, core->scim_presented.until_s) : first_s;
+    return b.until_s < a.until_s ? b : a;
+}
+
+/* A port without a certificate of its own presents one of the others. */
+struct validity core_first_certificate(const struct core *core)
+{
+    const struct config *config = &core->config;
+    struct validity first = tls_identity_validity(peers_identity(core->peers));
+    if (config->login.host[0] != '\0')
+        first = pick_earlier(first, core->login_signer);
+    if (config->login.host[0] != '\0' && config->login_certificate[0] != '\0')
+        first = pick_earlier(first, core->login_presented);
+    if (config->scim.host[0] != '\0' && config->scim_certificate[0] != '\0')
+        first = pick_earlier(first, core->scim_presented);
+    return first;
 }
 
 static void check_login_certificates(const struct core *core)
@@ -87,7 +97,7 @@ void core_certificates_check(struct core *core)
     replica_get_status(core->replica, &status);
     tls_set_time(expiry_time_ms(own, core_time_ms(core), clock_wall_ms()));
     tls_set_latest(status.reached_ms);
-    metric_set(METRIC_CERTIFICATE_LEFT_S, core_first_certificate_expiry_s(core) - tls_time_ms() / 1000);
+    metric_set(METRIC_CERTIFICATE_LEFT_S, left_s(core_first_certificate(core)));
     metric_set(METRIC_CA_LEFT_S, left_s(ca));
     expiry_warn_if_near(EXPIRY_OWN, core->config.certificate, own);
     check_login_certificates(core);

@@ -62,33 +62,51 @@ static enum finding_severity rate_certificate(int64_t expires_ms)
     return expires_ms - tls_time_ms() < EXPIRY_CRITICAL_MS ? FINDING_CRITICAL : FINDING_WARNING;
 }
 
-/* Adds a finding if the certificate expires soon. The summary begins with `what` and `owner`. */
+/* Adds a finding if the certificate expires soon. The summary begins with `what`, followed by `owner` if it is set. */
 static void check_certificate(struct findings *findings, const char *culprit, const char *what, const char *owner,
                               int64_t expires_ms)
 {
     const int64_t left_ms = expires_ms - tls_time_ms();
     if (expires_ms != 0 && left_ms < EXPIRY_WARNING_MS)
-        findings_add(findings, FINDING_CERTIFICATE_EXPIRING, rate_certificate(expires_ms), culprit, "%s%s %s %s%s",
-                     what, owner, left_ms > 0 ? "expires in" : "expired", format_duration(llabs(left_ms)).text,
-                     left_ms > 0 ? "" : " ago");
+        findings_add(findings, FINDING_CERTIFICATE_EXPIRING, rate_certificate(expires_ms), culprit, "%s%s%s %s %s%s",
+                     what, owner[0] != '\0' ? " of " : "", owner, left_ms > 0 ? "expires in" : "expired",
+                     format_duration(llabs(left_ms)).text, left_ms > 0 ? "" : " ago");
+}
+
+/* A node reports only the time of its first expiry. The chain that it has presented may identify the certificate. */
+static struct validity find_first_certificate(const struct core *core, const struct diagnosis_member *member)
+{
+    const int64_t reported_s = member->health.certificate_expires_s;
+    struct validity presented;
+    if (member->id == core->config.node_id)
+        return core_first_certificate(core);
+    /* An expired certificate may be the reason why the node does not report. */
+    if (peers_certificate(core->peers, member->id, &presented) && (reported_s == 0 || reported_s == presented.until_s))
+        return presented;
+    return (struct validity){.until_s = reported_s};
 }
 
 static void check_node_certificates(struct collector *collector)
 {
     const struct diagnosis *diagnosis = collector->diagnosis;
-    int64_t ca_expires_s = collector->core->health.own.ca_expires_s;
+    const struct validity ca = tls_identity_authority_validity(peers_identity(collector->core->peers));
+    int64_t ca_expires_s = ca.until_s;
+    char ca_name[VALIDITY_CA_SIZE + 32];
+    (void)snprintf(ca_name, sizeof ca_name, "the CA certificate \"%s\"", ca.ca);
     for (uint32_t i = 0; i < diagnosis->n_members; i++) {
         const struct diagnosis_member *member = &diagnosis->members[i];
-        struct validity presented = {.until_s = member->health.certificate_expires_s};
+        const struct validity first = find_first_certificate(collector->core, member);
+        const struct validity_name name = validity_name_certificate(first.ca);
         char culprit[32];
         (void)snprintf(culprit, sizeof culprit, "node %" PRIu64, member->id);
-        /* An expired certificate may be the reason why the node does not report. */
-        if (presented.until_s != 0 || peers_certificate(collector->core->peers, member->id, &presented))
-            check_certificate(collector->findings, culprit, "a certificate of ", culprit, presented.until_s * 1000);
-        if (member->health.ca_expires_s != 0)
-            ca_expires_s = min_i64(ca_expires_s, member->health.ca_expires_s);
+        check_certificate(collector->findings, culprit, first.ca[0] != '\0' ? name.text : "a certificate", culprit,
+                          first.until_s * 1000);
+        if (member->health.ca_expires_s != 0 && member->health.ca_expires_s < ca_expires_s) {
+            ca_expires_s = member->health.ca_expires_s;
+            (void)snprintf(ca_name, sizeof ca_name, "a certificate in the CA file of %s", culprit);
+        }
     }
-    check_certificate(collector->findings, "CA", "a CA certificate", "", ca_expires_s * 1000);
+    check_certificate(collector->findings, "CA", ca_name, "", ca_expires_s * 1000);
 }
 
 static void check_offline_certificates(struct collector *collector)
@@ -97,7 +115,7 @@ static void check_offline_certificates(struct collector *collector)
     char member[FINDING_CULPRIT_SIZE];
     for (uint32_t i = 0; store_role_at(collector->store, i, &binding); i++)
         if (binding.certificate_expires_ms != 0 && slice_to_cstr(binding.member, member, sizeof member))
-            check_certificate(&collector->restricted, member, "the offline certificate of ", member,
+            check_certificate(&collector->restricted, member, "the offline certificate", member,
                               binding.certificate_expires_ms);
 }
 
@@ -280,7 +298,8 @@ static void add_point(struct findings *findings, enum point_condition condition,
     char culprit[POINT_CULPRIT_SIZE];
     (void)name_point(slice_str(point->id), culprit);
     if (condition == POINT_CERTIFICATE_IS_DUE)
-        check_certificate(findings, culprit, "the certificate of ", culprit, contact->certificate_expires_s * 1000);
+        check_certificate(findings, culprit, validity_name_certificate(contact->expiring_ca).text, culprit,
+                          contact->certificate_expires_s * 1000);
     else if (condition == POINT_CANNOT_SERVE)
         findings_add(findings, kind, severity, culprit, "%s cannot serve: %s", culprit,
                      contact->problem[0] != '\0' ? contact->problem : "it has not loaded its grants within a minute");

@@ -17,18 +17,19 @@ enum {
     ENTRY_AGE_MS = 2,
     ENTRY_CERTIFICATE_EXPIRES_S = 3,
     ENTRY_PROBLEM = 4,
-    ENTRY_BLOCKS_RETENTION = 5
+    ENTRY_BLOCKS_RETENTION = 5,
+    ENTRY_EXPIRING_CA = 6
 };
 
 struct point_record {
     uint64_t revision; /* The revision of the registration, which identifies the instance. */
-    uint64_t node_id;  /* This and the next three members are those of struct point_contact. */
+    uint64_t node_id;  /* This and the next four members are those of struct point_contact. */
     int64_t contact_ms, certificate_expires_s;
-    char *problem;        /* NULL if there is none. */
-    int64_t added_ms;     /* Reports about the point were ignored before this time. */
-    int64_t confirmed_ms; /* The last contact at which the point did not block retention, or `added_ms`. */
-    bool is_silent;       /* The last pass found the point silent. */
-    bool is_scanned;      /* The current pass has found the point in the store. */
+    char *expiring_ca, *problem; /* NULL if there is none. */
+    int64_t added_ms;            /* Reports about the point were ignored before this time. */
+    int64_t confirmed_ms;        /* The last contact at which the point did not block retention, or `added_ms`. */
+    bool is_silent;              /* The last pass found the point silent. */
+    bool is_scanned;             /* The current pass has found the point in the store. */
 };
 
 const char *point_state_name(enum contact_state state)
@@ -93,6 +94,21 @@ static bool is_current(const struct point_record *record, const struct point_con
     return record->node_id == 0 || record->node_id == contact->node_id || contact->time_ms > record->contact_ms;
 }
 
+/* Replaces `*stored` with a copy of `string`, or with NULL if the string is empty. */
+static void store_string(char **stored, const char *string)
+{
+    if (slice_equal(slice_str(*stored), slice_str(string)))
+        return;
+    free(*stored);
+    *stored = string[0] == '\0' ? NULL : mem_strdup(string);
+}
+
+static void free_record(struct point_record *record)
+{
+    free(record->expiring_ca);
+    free(record->problem);
+}
+
 static void store_contact(struct point_record *record, const struct point_contact *contact)
 {
     record->node_id = contact->node_id;
@@ -100,10 +116,8 @@ static void store_contact(struct point_record *record, const struct point_contac
     record->certificate_expires_s = contact->certificate_expires_s;
     if (!contact->blocks_retention)
         record->confirmed_ms = contact->time_ms;
-    if (slice_equal(slice_str(record->problem), slice_str(contact->problem)))
-        return;
-    free(record->problem);
-    record->problem = contact->problem[0] == '\0' ? NULL : mem_strdup(contact->problem);
+    store_string(&record->expiring_ca, contact->expiring_ca);
+    store_string(&record->problem, contact->problem);
 }
 
 static struct point_contact load_contact(const struct point_record *record)
@@ -111,6 +125,7 @@ static struct point_contact load_contact(const struct point_record *record)
     struct point_contact contact = {.node_id = record->node_id,
                                     .time_ms = record->contact_ms,
                                     .certificate_expires_s = record->certificate_expires_s};
+    CHECK(slice_to_cstr(slice_str(record->expiring_ca), contact.expiring_ca, sizeof contact.expiring_ca));
     CHECK(slice_to_cstr(slice_str(record->problem), contact.problem, sizeof contact.problem));
     return contact;
 }
@@ -207,6 +222,7 @@ static void put_entry(struct wire_writer *writer, uint64_t revision, const struc
     wire_put_uint(writer, ENTRY_CERTIFICATE_EXPIRES_S, (uint64_t)contact->certificate_expires_s);
     wire_put_bytes(writer, ENTRY_PROBLEM, slice_str(contact->problem));
     wire_put_uint(writer, ENTRY_BLOCKS_RETENTION, contact->blocks_retention);
+    wire_put_bytes(writer, ENTRY_EXPIRING_CA, slice_str(contact->expiring_ca));
     wire_end(writer, mark);
 }
 
@@ -233,7 +249,7 @@ static void finish_pass(struct point_states *states)
     size_t n_retained = 0;
     for (size_t i = 0; i < states->n_records; i++) {
         if (!states->records[i].is_scanned) {
-            free(states->records[i].problem);
+            free_record(&states->records[i]);
             continue;
         }
         states->records[n_retained] = states->records[i];
@@ -298,8 +314,10 @@ static void receive_entry(struct point_states *states, uint64_t from, struct sli
             is_valid &= slice_to_cstr(field.bytes, contact.problem, sizeof contact.problem);
         else if (field.number == ENTRY_BLOCKS_RETENTION && is_number)
             contact.blocks_retention = field.value != 0;
+        else if (field.number == ENTRY_EXPIRING_CA && field.type == WIRE_BYTES && slice_is_text(field.bytes, false))
+            is_valid &= slice_to_cstr(field.bytes, contact.expiring_ca, sizeof contact.expiring_ca);
         else
-            is_valid &= field.number > ENTRY_BLOCKS_RETENTION;
+            is_valid &= field.number > ENTRY_EXPIRING_CA;
     }
     if (is_valid && !reader.failed && record != NULL && is_current(record, &contact))
         store_contact(record, &contact);
@@ -320,7 +338,7 @@ void point_states_receive(struct point_states *states, const struct store *store
 void point_states_free(struct point_states *states)
 {
     for (size_t i = 0; i < states->n_records; i++)
-        free(states->records[i].problem);
+        free_record(&states->records[i]);
     free(states->records);
     states->records = NULL;
     states->n_records = states->capacity = 0;

@@ -15,6 +15,7 @@
 #define LAPSE_NODE_CORE_POINT_STATES_H
 
 #include "base/limits.h"
+#include "net/validity.h"
 #include "node/core/findings.h"
 #include "store/points.h"
 
@@ -28,8 +29,8 @@
 #define POINT_STATES_SYNCHRONIZING_MS 60000
 /* Time for which a point may keep the store from removing ended grants. An idle point confirms only once a minute. */
 #define POINT_STATES_UNCONFIRMED_MS 180000
-/* Maximum size of a report. An entry has at most 40 bytes in addition to its problem. */
-#define POINT_STATES_REPORT_BYTES (POINT_STATES_SLICE * (LIMIT_POINT_PROBLEM + 48u))
+/* Maximum size of a report. An entry has at most 40 bytes in addition to its strings. */
+#define POINT_STATES_REPORT_BYTES (POINT_STATES_SLICE * (LIMIT_POINT_PROBLEM + VALIDITY_CA_SIZE + 48u))
 
 enum contact_state { POINT_UNKNOWN, POINT_CONNECTED, POINT_SYNCHRONIZING, POINT_SILENT, POINT_STATES };
 
@@ -38,6 +39,7 @@ struct point_contact {
     uint64_t node_id; /* 0 if no node has reported the point. `time_ms` is then the time of its registration. */
     int64_t time_ms;
     int64_t certificate_expires_s; /* Unix time at which its certificate expires, if renewal is due; otherwise 0. */
+    char expiring_ca[VALIDITY_CA_SIZE];    /* The CA that expires at that time, as in struct validity. */
     char problem[LIMIT_POINT_PROBLEM + 1]; /* Why the point cannot serve; empty if it reports no problem. */
     bool blocks_retention;                 /* The point has not confirmed store_unsettled_revision. */
 };

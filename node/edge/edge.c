@@ -48,8 +48,7 @@ struct core_call *edge_new_connection_call(enum core_op op, struct edge_connecti
     struct core_call *core_request = core_call_new(op, connection->principal, timeout_ms);
     core_request->reply_to = &edge->mailbox;
     core_request->by_login = peer->login;
-    core_request->certificate_issued_ms = peer->validity.from_s * 1000;
-    core_request->certificate_expires_ms = peer->validity.until_s * 1000;
+    core_request->certificate = peer->validity;
     memcpy(core_request->login, peer->key_sha256, sizeof core_request->login);
     core_request->names = edge->own.revision;
     core_request->own = &edge->own;

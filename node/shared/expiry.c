@@ -39,7 +39,7 @@ static const char *const warnings[] = {
 bool expiry_is_near(struct validity certificate, int64_t now_s)
 {
     int64_t left_s = certificate.until_s - now_s, lifetime_s = certificate.until_s - certificate.from_s;
-    return left_s < NEAR_S && left_s < lifetime_s / 3;
+    return left_s < NEAR_S && (certificate.ca[0] != '\0' || left_s < lifetime_s / 3);
 }
 
 static bool is_valid_at(struct validity certificate, int64_t now_ms)
@@ -90,14 +90,20 @@ void expiry_warn_if_near(enum expiry kind, const char *whose, struct validity ce
         expiry.soonest_s[0] = pick_earlier(expiry.soonest_s[0], certificate.until_s);
         CHECK(pthread_mutex_unlock(&expiry.lock) == 0);
     }
-    if (kind == EXPIRY_CLIENT && certificate.until_s - certificate.from_s < CLIENT_LIFETIME_S)
+    if (kind == EXPIRY_CLIENT && certificate.ca[0] == '\0' &&
+        certificate.until_s - certificate.from_s < CLIENT_LIFETIME_S)
         return;
-    if (expiry_is_near(certificate, now_s) && may_warn(whose)) {
-        char ends[CLOCK_TEXT_SIZE];
-        log_warn(warnings[kind], LOG_STR("certificate", whose),
-                 LOG_STR("expires", clock_utc_text(certificate.until_s, ends)),
-                 LOG_I64("days_left", (certificate.until_s - now_s) / DAY_S));
-    }
+    if (!expiry_is_near(certificate, now_s) || !may_warn(whose))
+        return;
+    char expires[CLOCK_TEXT_SIZE];
+    const int64_t days_left = (certificate.until_s - now_s) / DAY_S;
+    (void)clock_utc_text(certificate.until_s, expires);
+    if (certificate.ca[0] == '\0')
+        log_warn(warnings[kind], LOG_STR("certificate", whose), LOG_STR("expires", expires),
+                 LOG_I64("days_left", days_left));
+    else
+        log_warn(warnings[EXPIRY_CA], LOG_STR("certificate", whose), LOG_STR("expires", expires),
+                 LOG_I64("days_left", days_left), LOG_STR("ca", certificate.ca));
 }
 
 int64_t expiry_clients_left_s(void)

@@ -8,7 +8,8 @@
 
 enum expiry { EXPIRY_OWN, EXPIRY_CA, EXPIRY_NODE, EXPIRY_CLIENT };
 
-/* Returns whether renewal is due: in the last 30 days, or in the last third of a lifetime shorter than 90 days. */
+/* Returns whether renewal is due: in the last 30 days, or in the last third of a lifetime shorter than 90 days.
+ * The second rule allows for automatic renewals, which follow the leaf, so it does not apply if a CA expires first. */
 bool expiry_is_near(struct validity certificate, int64_t now_s);
 
 /* Returns the time for checking certificates, in milliseconds since 1970. `cluster_ms` is 0 if unknown.

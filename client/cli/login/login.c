@@ -570,7 +570,7 @@ static X509 *read_certificate(const char *directory)
 static struct validity read_validity(const char *directory)
 {
     X509 *certificate = read_certificate(directory);
-    const struct validity times = certificate != NULL ? certificate_validity(certificate) : (struct validity){0, 0};
+    const struct validity times = certificate != NULL ? certificate_validity(certificate) : (struct validity){0};
     X509_free(certificate);
     return times;
 }

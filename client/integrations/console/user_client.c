@@ -120,7 +120,7 @@ static X509 *read_certificate(const struct user_client *user)
 
 struct validity user_client_validity(const struct user_client *user, int64_t *login_ends_s)
 {
-    struct validity validity = {0, 0};
+    struct validity validity = {0};
     X509 *certificate = read_certificate(user);
     *login_ends_s = 0;
     if (certificate != NULL) {

@@ -95,8 +95,9 @@ lapse_result login_files_read_server(const struct config *config, const struct t
     if (lapse_is_ok(result) && validates && strcmp(files->certificate, config->certificate) == 0)
         result = validate_node_certificate(config, error);
     else if (lapse_is_ok(result) && validates && certificate->validity.until_s * 1000 < tls_time_ms())
-        result = lapse_fail(error, LAPSE_UNAUTHENTICATED, "the certificate %s has expired; issue a new one",
-                            files->certificate);
+        result = lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s%s %s has expired; issue a new one",
+                            validity_name_certificate(certificate->validity.ca).text,
+                            certificate->validity.ca[0] != '\0' ? " of" : "", files->certificate);
     if (!lapse_is_ok(result))
         https_certificate_free(certificate);
     return result;

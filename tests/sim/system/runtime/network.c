@@ -716,7 +716,7 @@ const char *tls_identity_domain(const struct tls_identity *identity)
 }
 struct validity tls_identity_validity(const struct tls_identity *identity)
 {
-    return (struct validity){0, UINT32_MAX};
+    return (struct validity){.until_s = UINT32_MAX};
 }
 struct validity tls_identity_authority_validity(const struct tls_identity *identity)
 {

@@ -187,3 +187,33 @@ Test(tls_anchors, the_reported_ca_expiry_is_that_of_the_intermediate)
     tls_identity_unref(identity);
     X509_free(certificate);
 }
+
+/* Creates `issuing` again with this remaining validity, and the certificate `brief` below it, which lasts an hour. */
+static void issue_below_brief_ca(long until_s)
+{
+    struct fixture_leaf issuing = ca_below("ours"), leaf = operator_from("issuing");
+    issuing.from_s = -7200;
+    issuing.until_s = until_s;
+    fixture_craft(dir, "issuing", &issuing);
+    fixture_craft(dir, "brief", &leaf);
+}
+
+Test(tls_anchors, a_connection_is_closed_when_an_intermediate_of_its_chain_expires)
+{
+    struct end client = {0};
+    issue_below_brief_ca(4);
+    listen_as("node", NULL);
+    connect_as("brief", NULL, &client);
+    RUN_UNTIL(server.closed && client.closed);
+    expect(server.opened, "%s", server.why.message);
+    expect_not_null(strstr(server.why.message, "the CA certificate \"CN="), "%s", server.why.message);
+}
+
+Test(tls_anchors, the_refusal_of_a_chain_names_its_expired_intermediate)
+{
+    issue_below_brief_ca(-60);
+    listen_as("node", NULL);
+    refuse_client((struct raw){.certificate = "brief", .alpn = ALPN}, LAPSE_UNAUTHENTICATED,
+                  "the CA certificate \"CN=");
+    expect_accepted("user");
+}

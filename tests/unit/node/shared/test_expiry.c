@@ -25,6 +25,12 @@ Test(expiry, a_one_hour_certificate_is_near_expiry_for_20_minutes)
     expect(is_near(3600, 2500));
 }
 
+Test(expiry, a_ca_that_expires_before_a_new_leaf_is_near_expiry_for_30_days)
+{
+    expect(expiry_is_near((struct validity){.until_s = 29 * DAY_S, .ca = "CN=issuing"}, 0));
+    expect_not(expiry_is_near((struct validity){.until_s = 31 * DAY_S, .ca = "CN=issuing"}, 0));
+}
+
 Test(expiry, the_earliest_client_expiry_is_tracked_and_is_0_without_clients)
 {
     expect_eq(expiry_clients_left_s(), 0);
