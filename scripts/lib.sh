@@ -42,7 +42,7 @@ packages=("${core_build_packages[@]}" libhttp-parser-dev libpam0g-dev libpq-dev)
 libraft_packages=(autoconf automake ca-certificates libtool make)
 # The packages that the tests of the core need. install_quietly prevents the servers in these packages from starting.
 core_test_packages=(abigail-tools nftables nginx haproxy caddy sudo openssh-client etcd-server faketime
-  black clang-format-19 pyflakes3
+  black btrfs-progs clang-format-19 pyflakes3
   golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
   golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc
   golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-jwt

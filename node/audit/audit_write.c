@@ -6,6 +6,7 @@
  *
  * The items of a failed transaction stay in `batch` and are retried. Meanwhile the queue fills up, and events that do
  * not fit become a gap. */
+#include "base/file_system.h"
 #include "node/audit/audit_internal.h"
 #include "node/audit/limits.h"
 
@@ -104,7 +105,7 @@ static void check_space(struct audit *audit, int64_t now_us)
     const bool is_measured = statvfs(audit->dir, &space) == 0;
     if (!is_measured && errno == ENOENT)
         return; /* A deleted directory must not count as a full disk, because the node would refuse a backup. */
-    uint64_t free_bytes = is_measured ? (uint64_t)space.f_bavail * space.f_frsize : 0;
+    uint64_t free_bytes = is_measured ? file_system_free_bytes(&space) : 0;
     if (writer->reserve_there && free_bytes < audit->reserve_bytes)
         (void)release_reserve(audit);
     else if (!writer->reserve_there && free_bytes >= 3 * audit->reserve_bytes)
@@ -171,8 +172,7 @@ static lapse_result check_repair_space(const struct audit *audit, struct lapse_e
     if (db == NULL || db->damage.revision == 0)
         return lapse_ok();
     audit_db_path(db, audit_db_first(db, db->damage.revision), path);
-    if (stat(path, &file) != 0 ||
-        (uint64_t)space.f_bavail * space.f_frsize >= (uint64_t)file.st_size + audit->reserve_bytes)
+    if (stat(path, &file) != 0 || file_system_free_bytes(&space) >= (uint64_t)file.st_size + audit->reserve_bytes)
         return lapse_ok();
     return lapse_fail(error, LAPSE_UNAVAILABLE,
                       "there is no space to repair %s: free disk space, or move the file to another disk", path);

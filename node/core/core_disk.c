@@ -95,7 +95,7 @@ void core_space_check(struct core *core, bool low)
     metric_set(METRIC_LOW_ON_SPACE, low);
     metric_set(METRIC_DISKS_FULL, core->are_disks_full);
     if (has_started(&core->low_ms, low, now_ms))
-        log_warn("this node is low on disk space: free some space before other nodes are also affected",
+        log_warn("this node is low on disk space: free some space or inodes before other nodes are also affected",
                  LOG_STR("directory", core->config.data_dir), LOG_U64("free_bytes", log_free_bytes(core->log)));
     if (has_started(&core->disks_full_ms, core->are_disks_full, now_ms))
         log_error("new grants are refused until most nodes have free disk space; revocations still work",

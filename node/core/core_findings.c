@@ -150,6 +150,10 @@ static void check_node(struct collector *collector, const struct diagnosis_membe
     else if ((faults & PEER_FAULT_DISK_FILLING) != 0)
         findings_add_node(findings, FINDING_DISK_FILLING, FINDING_WARNING, id,
                           "the disk of node %" PRIu64 " will be full within a week", id);
+    if ((faults & PEER_FAULT_COPY_ON_WRITE) != 0)
+        findings_add_node(findings, FINDING_DISK_COPY_ON_WRITE, FINDING_NOTICE, id,
+                          "node %" PRIu64 " uses a copy-on-write file system, so it may exit when its disk is full",
+                          id);
     if ((faults & PEER_FAULT_MEMORY_SHORT) != 0)
         findings_add_node(findings, FINDING_MEMORY_LOW, FINDING_CRITICAL, id,
                           "node %" PRIu64 " has no memory left for new grants", id);

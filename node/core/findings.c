@@ -43,8 +43,11 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
         "Free up disk space: " DOCS "incidents.md#a-disk-is-full"},
     [FINDING_DISK_FILLING] = {"disk_filling", "disk",
         "Enlarge the disk, or limit the audit log: " DOCS "alerts.md#a-disk-is-filling-up"},
+    [FINDING_DISK_COPY_ON_WRITE] = {"disk_copy_on_write", "disk",
+        "Move the data directory to ext4 or XFS: " DOCS "replace-node.md#move-a-data-directory"},
     [FINDING_MEMORY_LOW] = {"memory_low", "memory",
-        "Give that node more memory: " DOCS "troubleshooting.md#memory-pressure"},
+        "Give that node more memory, or stop it if the other nodes are healthy: "
+        DOCS "troubleshooting.md#memory-pressure"},
     [FINDING_TIME_UNVERIFIED] = {"time_unverified", "clock",
         "Correct the nodes' clocks, or run `lapse cluster set-time`: " DOCS "incidents.md#clocks-are-wrong"},
     [FINDING_CLOCK_OFFSET] = {"clock_offset", "clock",

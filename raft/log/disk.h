@@ -41,6 +41,7 @@ struct disk_ops {
     lapse_result (*sync_directory)(struct disk *disk, struct lapse_error *error);
     lapse_result (*list)(struct disk *disk, void (*each)(void *arg, const char *name), void *arg,
                          struct lapse_error *error);
+    /* Gets the space that new files can use, which is 0 if the inodes are exhausted. */
     lapse_result (*free_bytes)(struct disk *disk, uint64_t *bytes, struct lapse_error *error);
     void (*destroy)(struct disk *disk);
 };
@@ -55,5 +56,8 @@ lapse_result disk_posix_open(const char *path, struct disk **disk, struct lapse_
 /* Opens a directory read-only, without a lock and regardless of its owner. This also works on a read-only file
  * system. */
 lapse_result disk_posix_open_readonly(const char *path, struct disk **disk, struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true if the disk is a directory on btrfs, ZFS or bcachefs. An overwrite needs new space there, so neither
+ * preallocated segments nor the reserve keep the log writable on a full disk. */
+bool disk_is_copy_on_write(struct disk *disk);
 
 #endif

@@ -13,10 +13,11 @@
 #include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/file_system.h"
 #include "base/private_file.h"
 #include "base/thread.h"
 #include "raft/log/disk.h"
@@ -229,7 +230,7 @@ static lapse_result posix_free_bytes(struct disk *disk, uint64_t *bytes, struct 
     struct statvfs stat;
     if (fstatvfs(posix_of(disk)->fd, &stat) != 0)
         return io_fail(error, "measure the space of", "data directory", errno);
-    *bytes = (uint64_t)stat.f_bavail * stat.f_frsize;
+    *bytes = file_system_free_bytes(&stat);
     return lapse_ok();
 }
 
@@ -271,6 +272,17 @@ lapse_result disk_posix_create_in_memory(struct disk *disk, const char *name, st
         return io_fail(error, "create", name, errno);
     *file = wrap_descriptor(fd, name);
     return lapse_ok();
+}
+
+bool disk_is_copy_on_write(struct disk *disk)
+{
+    /* <linux/magic.h> lacks the second number, and has the third only in recent versions. */
+    static const uint32_t btrfs = 0x9123683E, zfs = 0x2FC12FC1, bcachefs = 0xCA451A4E;
+    struct statfs about;
+    if (disk->ops != &posix_ops || fstatfs(posix_of(disk)->fd, &about) != 0)
+        return false;
+    const uint32_t type = (uint32_t)about.f_type;
+    return type == btrfs || type == zfs || type == bcachefs;
 }
 
 /* Requires that only this user can access the directory, because write access would allow forging a vote. */

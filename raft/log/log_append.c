@@ -59,13 +59,25 @@ static lapse_result preallocate_segment(struct log *log, struct disk_file *file,
     return result;
 }
 
+/* Opens the temporary file of the next segment. Its creation needs an inode, and may need a block. */
+static lapse_result open_next_segment(struct log *log, struct disk_file **file, struct lapse_error *error)
+{
+    const struct disk_ops *ops = log->disk->ops;
+    lapse_result result = ops->open(log->disk, NAME_NEXT_TMP, true, file, error);
+    if (result.code == LAPSE_RESOURCE_EXHAUSTED && log_reserve_release(log, log->segment_bytes))
+        result = ops->open(log->disk, NAME_NEXT_TMP, true, file, error);
+    if (result.code == LAPSE_RESOURCE_EXHAUSTED && log_reserve_rename(log, NAME_NEXT_TMP))
+        result = ops->open(log->disk, NAME_NEXT_TMP, true, file, error);
+    return result;
+}
+
 /* Creates a complete segment file under its temporary name. */
 static lapse_result segment_prepare(struct log *log, struct slice header, uint64_t least, uint64_t *size,
                                     struct lapse_error *error)
 {
     const struct disk_ops *ops = log->disk->ops;
     struct disk_file *file = NULL;
-    lapse_result result = ops->open(log->disk, NAME_NEXT_TMP, true, &file, error);
+    lapse_result result = open_next_segment(log, &file, error);
     if (!lapse_is_ok(result))
         return result;
     result = ops->truncate(log->disk, file, 0, error);

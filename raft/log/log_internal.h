@@ -113,6 +113,8 @@ void log_reserve_adopt(struct log *log);
 /* Frees up to `bytes` of the reserved disk space. Returns false if none is reserved or the reserve file cannot be
  * resized. */
 bool log_reserve_release(struct log *log, uint64_t bytes);
+/* Gives up the whole reserve by renaming its file, which needs no free inode. Returns false if there is no file. */
+bool log_reserve_rename(struct log *log, const char *name);
 
 /* log_files.c: removes a file. It succeeds if the file is already missing. */
 lapse_result file_remove(struct disk *disk, const char *name, struct lapse_error *error) LAPSE_MUST_USE;

@@ -6,7 +6,8 @@
  *
  * The audit database and snapshots share the disk and would consume any space that is merely left free. New access is
  * refused while the free space is below the reserve's size, and while the reserve is in use. The file survives a
- * restart, because another program could otherwise take its space. */
+ * restart, because another program could otherwise take its space. If no inode is free, the file itself becomes the
+ * next segment. */
 #include "base/minmax.h"
 #include "raft/log/log_internal.h"
 
@@ -58,6 +59,15 @@ bool log_reserve_release(struct log *log, uint64_t bytes)
     if (log->reserve_held == 0 || !lapse_is_ok(resize_reserve(log, left)))
         return false;
     log->reserve_held = left;
+    atomic_store(&log->reserve_is_used, true);
+    return true;
+}
+
+bool log_reserve_rename(struct log *log, const char *name)
+{
+    if (!lapse_is_ok(log->disk->ops->rename(log->disk, NAME_RESERVE_TMP, name, NULL)))
+        return false;
+    log->reserve_held = 0;
     atomic_store(&log->reserve_is_used, true);
     return true;
 }

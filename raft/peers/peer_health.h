@@ -23,6 +23,7 @@ enum peer_fault {
     PEER_FAULT_FILES_MISSING = 512,     /* Files of its Raft log were deleted while it was running. */
     PEER_FAULT_AUDIT_UNWRITABLE = 1024, /* Audit records are waiting, because its writes fail or hang. */
     PEER_FAULT_REPLAYING = 2048,        /* The node has not applied the Raft log with which it has started. */
+    PEER_FAULT_COPY_ON_WRITE = 4096,    /* Its data directory is on a copy-on-write file system. */
 };
 
 struct peer_health {

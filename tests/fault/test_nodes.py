@@ -310,6 +310,55 @@ class DiskFull(unittest.TestCase):
                 lambda: "disk" not in cluster.lapse("operator", "cluster", "status").stderr,
             )
 
+    def test_G8_exhausted_inodes_block_only_new_access_even_if_a_new_segment_is_due(self):
+        def count_segments(node):
+            return len([*node.dir.glob("*.segment")])
+
+        for node in self.cluster.nodes[1:]:
+            self.give_small_disk(node)
+        self.cluster.settings |= {**LARGE_WRITES, "raft-snapshot-bytes": "64MiB"}
+        with self.cluster as cluster:
+            revoked, bystander = (cluster.request_active(resource=f"disk/{i}") for i in range(2))
+            for i in range(600):  # These requests fill most of the first segment.
+                cluster.stub("dev1", "Grants", self.victim).Request(large_request(i), timeout=60)
+            for node in cluster.nodes:
+                space = os.statvfs(node.dir)
+                run("mount", "-o", f"remount,nr_inodes={space.f_files - space.f_ffree}", node.dir)
+            eventually("the disks are full", lambda: all(node.metric("lapse_disks_full") for node in cluster.nodes))
+            self.assertIn("low on disk space", self.refusal(self.victim))
+            segments = count_segments(self.victim)
+            while count_segments(self.victim) == segments:
+                lock = {"kind": "LOCK_SUBJECT", "target": f"user:{uuid.uuid4()}", "reason": "r" * 1024}
+                cluster.call("operator", "Locks", "Lock", self.victim, lock=lock)
+            for node in cluster.nodes:
+                eventually(
+                    "the node has started a segment", lambda: node.is_ready() and count_segments(node) > segments
+                )
+            cluster.grants("operator", "Revoke", grant_id=revoked.id, reason="still possible")
+            self.assertEqual(cluster.grants("auditor", "Get", grant_id=bystander.id).grant, bystander)
+            for node in cluster.nodes:
+                run("mount", "-o", "remount,nr_inodes=1000", node.dir)
+            eventually("new grants are accepted again", lambda: self.refusal(self.victim) is None)
+            cluster.assert_one_history()
+
+    @pytest.mark.long
+    def test_a_data_directory_on_btrfs_causes_a_notice(self):
+        node, image = self.cluster.nodes[1], self.cluster.dir / "btrfs.img"
+        node.dir.mkdir()
+        run("truncate", "--size=256M", image)
+        run("mkfs.btrfs", image)
+        run("mount", "-o", "loop", image, node.dir)
+        self.addCleanup(run, "umount", "-l", node.dir, check=False)
+        node.dir.chmod(0o700)
+        with self.cluster as cluster:
+
+            def find_notices():
+                findings = cluster.status(self.victim).findings
+                return [(each.culprit, each.severity) for each in findings if each.name == "disk_copy_on_write"]
+
+            self.assertIn(("node 2", "notice"), eventually("node 2 has reported", find_notices))
+            self.assertNotIn(("node 1", "notice"), find_notices())
+
     def test_full_disks_stop_the_idle_entries_but_block_no_planned_change(self):
         full, idle_entry_s = self.cluster.nodes[:2], 5
         self.give_small_disk(full[1])
@@ -454,7 +503,7 @@ class MemoryShort(unittest.TestCase):
             cluster.stub(user, "Grants").Request(self.request(user, lambda n: "x" * n), timeout=10)
             return True
         except grpc.RpcError as error:
-            self.assertIn("is short of memory", error.details())
+            self.assertRegex(error.details(), "node 3 is short of memory.* stop node 3 ")
             return False
 
     def test_G8_a_requester_cannot_exhaust_the_memory_of_a_node(self):

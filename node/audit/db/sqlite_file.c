@@ -15,6 +15,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/file_system.h"
 
 /* Virtual machine steps between two checks of the clock (50 us). */
 #define STEPS_PER_CHECK 10000
@@ -141,8 +142,7 @@ void sqlite_file_close(struct sqlite_file *file)
 {
     const char *path = file->sqlite != NULL ? sqlite3_db_filename(file->sqlite, "main") : NULL;
     struct statvfs space;
-    if (path != NULL && statvfs(path, &space) == 0 &&
-        (uint64_t)space.f_bavail * space.f_frsize < CHECKPOINT_SPACE_BYTES)
+    if (path != NULL && statvfs(path, &space) == 0 && file_system_free_bytes(&space) < CHECKPOINT_SPACE_BYTES)
         (void)sqlite3_db_config(file->sqlite, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, (int *)NULL);
     CHECK(sqlite3_close(file->sqlite) == SQLITE_OK);
     file->sqlite = NULL;
