@@ -1,5 +1,6 @@
 #include "base/clock.h"
 
+#include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
@@ -240,4 +241,16 @@ void clock_boot_id(char id[CLOCK_BOOT_ID_SIZE])
     if (fscanf(file, "%39s", id) != 1)
         id[0] = '\0';
     (void)fclose(file); /* The file was only read, so a failure loses nothing. */
+}
+
+bool clock_boot_has_offset(void)
+{
+    long long seconds, nanoseconds;
+    FILE *file = fopen("/proc/self/timens_offsets", "re");
+    if (file == NULL)
+        return errno != ENOENT; /* A kernel without time namespaces has no such file. */
+    const bool is_zero = fscanf(file, "monotonic %*s %*s boottime %lld %lld", &seconds, &nanoseconds) == 2 &&
+                         seconds == 0 && nanoseconds == 0;
+    (void)fclose(file); /* The file was only read, so a failure loses nothing. */
+    return !is_zero;
 }

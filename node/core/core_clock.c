@@ -4,7 +4,10 @@
  *
  *   lapse clock 3 BOOT-ID ERA LOWER UPPER CEILING REACHED
  *
- * LOWER, UPPER and CEILING are microseconds, relative to CLOCK_BOOTTIME. REACHED is in milliseconds. */
+ * LOWER, UPPER and CEILING are microseconds, relative to CLOCK_BOOTTIME. REACHED is in milliseconds.
+ *
+ * A container can restart its boot clock at zero while the boot ID stays the same, which would hide the time for which
+ * the node was down. In such a time namespace, BOOT-ID is NO_BOOT_ID, and every restart counts as a reboot. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +20,7 @@
 #include "node/shared/side_file.h"
 
 #define FILE_BYTES_MAX 256
+#define NO_BOOT_ID "none"
 /* The bounds of cluster time count as moved only if they have changed by more than this, because they change slightly
  * with each frame. */
 #define MOVED_US 1000
@@ -27,7 +31,7 @@
 
 struct core_clock {
     struct side_file file;
-    char boot_id[CLOCK_BOOT_ID_SIZE]; /* Empty if unknown. */
+    char boot_id[CLOCK_BOOT_ID_SIZE]; /* NO_BOOT_ID if it is unknown, or does not identify the boot clock. */
     struct clock_memory saved;
     int64_t saved_us;
 };
@@ -39,7 +43,7 @@ static bool parse_clock_file(const struct core_clock *clock, struct clock_memory
     return slice_to_cstr(buf_slice(&clock->file.image), text, sizeof text) &&
            sscanf(text, "lapse clock 3 %39s %" SCNu64 " %" SCNd64 " %" SCNd64 " %" SCNd64 " %" SCNd64, boot_id,
                   &memory->era, &memory->lower, &memory->upper, &memory->ceiling_us, reached_ms) == 6 &&
-           clock->boot_id[0] != '\0' && strcmp(boot_id, clock->boot_id) == 0;
+           strcmp(boot_id, NO_BOOT_ID) != 0 && strcmp(boot_id, clock->boot_id) == 0;
 }
 
 /* Returns whether the kernel reports a synchronized clock. Many virtual machines never do, although their hosts keep
@@ -56,6 +60,8 @@ bool core_clock_open(struct core *core, struct clock_memory *memory, int64_t *re
     struct lapse_error error;
     side_file_open(&clock->file, core->disk, "clock", FILE_BYTES_MAX);
     clock_boot_id(clock->boot_id);
+    if (clock->boot_id[0] == '\0' || clock_boot_has_offset())
+        (void)snprintf(clock->boot_id, sizeof clock->boot_id, NO_BOOT_ID);
     core->clock = clock;
     core->wall_is_set = wall_is_set();
     return lapse_is_ok(side_file_read(&clock->file, &error)) && parse_clock_file(clock, memory, reached_ms);
@@ -84,7 +90,7 @@ void core_clock_housekeep(struct core *core)
     struct clock_memory now;
     int64_t now_us = clock_boot_us();
     core->wall_is_set = wall_is_set();
-    if (clock->boot_id[0] == '\0' || !side_file_is_free(&clock->file) || !replica_get_clock(core->replica, &now))
+    if (!side_file_is_free(&clock->file) || !replica_get_clock(core->replica, &now))
         return;
     int64_t reached_ms = (now_us + now.lower) / 1000;
     now.lower += clock_paused_us();

@@ -5,7 +5,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import Cluster, eventually, messages, principal
+from tests.support.harness import Cluster, eventually, messages, principal, run
 
 pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.quick]
 
@@ -82,8 +82,18 @@ class NeverLate(unittest.TestCase):
             )
 
     def test_G3_never_late_a_dead_cluster_does_not_prolong_a_grant(self):
+        self.assert_outage_counts(Cluster())
+
+    def test_G3_never_late_a_boot_clock_that_restarts_with_its_container_does_not_prolong_a_grant(self):
+        place = "sh", "-c", 'exec unshare -r --time --boottime -$(cut -d. -f1 /proc/uptime) "$@"', "sh"
+        if run(*place, "true", check=False).returncode != 0:
+            self.skipTest("cannot create a time namespace")
+        self.assert_outage_counts(Cluster(places=[("127.0.0.1", place)] * 3))
+
+    def assert_outage_counts(self, cluster):
         g = messages("grant")
-        with Cluster() as cluster:
+        with cluster:
+            eventually("the clocks are saved", lambda: all((node.dir / "clock").exists() for node in cluster.nodes))
             grant = cluster.request_active(duration_ms=2000)
             for node in cluster.nodes:
                 node.kill()

@@ -51,6 +51,11 @@ WRAP(void, clock_boot_id, (char id[CLOCK_BOOT_ID_SIZE]))
     (void)snprintf(id, CLOCK_BOOT_ID_SIZE, "%s-%u", host->name, host->boots);
 }
 
+WRAP(bool, clock_boot_has_offset, (void))
+{
+    return false;
+}
+
 WRAP(struct timespec, clock_moment_after, (uint32_t ms))
 {
     const int64_t clock_us = clock_boot_us() + ms * MILLISECOND;
