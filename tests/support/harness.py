@@ -688,7 +688,7 @@ class Cluster:
         return [node for node in self.alive() if node is not leader]
 
     def assert_one_history(self):
-        """Asserts G2: all running nodes have the same digest at the same revision."""
+        """Asserts G2: all running nodes have the same digest at the same applied index."""
 
         def attempt():
             states = [self.try_status(node) for node in self.alive()]
@@ -698,7 +698,7 @@ class Cluster:
 
         states = eventually("all nodes at one revision", attempt)
         digests = {s.digest for s in states}
-        assert len(digests) == 1, f"G2 broken: digests {digests} at revision {states[0].revision}"
+        assert len(digests) == 1, f"G2 broken: digests {digests} at index {states[0].applied_index}"
         return states[0]
 
 

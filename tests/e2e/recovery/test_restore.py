@@ -132,6 +132,8 @@ class Restore(unittest.TestCase):
             # A node of the new epoch can join, but a node of the old cluster cannot.
             name = re.search(r"lapsed join --cluster (\S+)", output).group(1)
             self.assertIn(name, cluster.output("operator", "cluster", "status"))
+            status = json.loads(cluster.output("operator", "cluster", "status", "--output", "json"))
+            self.assertEqual((status["join_id"], status["cluster"]), (name, name.split(".")[0]))
             run(LAPSED, "join", "--cluster", name, "--node-id", 2, "--data-dir", second.dir)
             cluster.settings["node-join"] = f"1=127.0.0.1:{first.peer_port}"
             second.start()
