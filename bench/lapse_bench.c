@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/cli_flags.h"
 #include "base/limits.h"
+#include "base/openssl_check.h"
 #include "bench/lapse/points_host.h"
 #include "bench/scenarios/scenario.h"
 #include "client/rpc.h"
@@ -652,6 +653,8 @@ int main(int argc, char **argv)
     line.scenario = scenario_find(name);
     if (line.scenario == NULL)
         return usage_error("unknown scenario \"%s\"", name);
+    if (!lapse_is_ok(openssl_check_providers(&error)))
+        return usage_error("%s", error.message);
     int code = read_flags(&line);
     if (code == 0)
         code = check_all(&line);

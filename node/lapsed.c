@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/crash.h"
 #include "base/log.h"
+#include "base/openssl_check.h"
 #include "base/suggest.h"
 
 static const struct command {
@@ -74,7 +75,10 @@ static bool is_help_requested(int n, char **args)
 
 int main(int argc, char **argv)
 {
+    struct lapse_error error;
     crash_install_handler("lapsed", LAPSE_VERSION);
+    if (!lapse_is_ok(openssl_check_providers(&error)))
+        return lapsed_fail(&error);
     if (argc < 2 || argv[1][0] == '-')
         return lapsed_run(argc - 1, argv + 1);
     for (size_t i = 0; i < ARRAY_LEN(commands); i++)
@@ -89,7 +93,6 @@ int main(int argc, char **argv)
         return lapsed_run(1, (char *[]){help});
     }
     char hint[SUGGEST_TEXT_SIZE];
-    struct lapse_error error;
     if (strpbrk(argv[1], "/.") != NULL) {
         (void)lapse_fail(&error, LAPSE_INVALID_ARGUMENT,
                          "\"%s\" is not a command. If it is the configuration file, run: lapsed --config %s", argv[1],

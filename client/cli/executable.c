@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/openssl_check.h"
 #include "client/cli/command.h"
 #include "client/lib/program/init.h"
 
@@ -75,6 +76,8 @@ static int parse_and_run(int argc, char **argv, int (*run)(struct cli *cli))
         return cli_usage_error(&cli, "%s", error.message);
     if (cli.help)
         return execute_program("lapse", INSTALL_PACKAGE("lapse-client"), argv);
+    if (!lapse_is_ok(openssl_check_providers(&error)))
+        return cli_fail(&error);
     cli.out = stdout;
     return cli_flush(stdout, run(&cli));
 }

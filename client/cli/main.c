@@ -1,5 +1,6 @@
 /* lapse, the command-line client. See cli.h for an overview. */
 #include "base/crash.h"
+#include "base/openssl_check.h"
 #include "client/cli/cli.h"
 #include "client/cli/executable.h"
 #include "client/cli/id_suffix.h"
@@ -40,6 +41,8 @@ int main(int argc, char **argv)
         cli_print_command(stdout, cli.command);
     else if (cli.command->run == NULL)
         return cli_execute_command(cli.command, argv);
+    else if (!lapse_is_ok(openssl_check_providers(&error)))
+        return cli_fail(&error);
     else
         return cli_flush(stdout, cli_connect_and_run(&cli, cli_resolve_ids_and_run));
     return cli_flush(stdout, CLI_OK);

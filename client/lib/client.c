@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/openssl_check.h"
 #include "client/lib/reserved.h"
 
 #define CALLS_MAX_DEFAULT 1024
@@ -315,8 +316,11 @@ lapse_result client_new_on(struct client_thread *thread, const struct lapse_clie
 {
     if (HAS_UNKNOWN_MEMBER(options))
         return reject_unknown_member("options", error);
+    lapse_result result = openssl_check_providers(error);
+    if (!lapse_is_ok(result))
+        return result;
     struct lapse_client *client = mem_calloc(1, sizeof *client);
-    lapse_result result = link_new(options, &link_handler, client, &client->link, error);
+    result = link_new(options, &link_handler, client, &client->link, error);
     if (lapse_is_ok(result) && thread == NULL)
         result = client_thread_new(&client->thread, error);
     if (!lapse_is_ok(result)) {

@@ -73,6 +73,18 @@ class StartErrors(unittest.TestCase):
         hooks.write_text("[siem]\nurl = nowhere\n")
         self.assert_start_fails("lapsed.service", command, "webhooks.conf:2", is_retried=False)
 
+    def test_a_missing_fips_provider_is_explained(self):
+        config = self.cluster.dir / "openssl.cnf"
+        config.write_text("openssl_conf = init\n[init]\nalg_section = rules\n[rules]\ndefault_properties = fips=yes\n")
+        prefix, message = ("env", f"OPENSSL_CONF={config}"), "requires a FIPS provider"
+        self.assert_start_fails("lapsed.service", (*prefix, *self.node_command()), message, is_retried=False)
+        for command in ("whoami",), ("pki", "init", "--domain=example.org"), ("agent", "--config=agent.conf"):
+            done = run(
+                *prefix, LAPSE, *command, env=self.cluster.environment("operator"), cwd=self.cluster.dir, check=False
+            )
+            self.assertEqual((done.returncode, message in done.stderr), (1, True), done.stderr)
+        run(*prefix, LAPSE, "--help")
+
     def test_an_agent_is_restarted_until_its_certificate_files_are_complete(self):
         certificate, key, ca = self.pki.files("proxy1")
         config = self.cluster.dir / "agent.conf"
