@@ -35,6 +35,19 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{kind="two_voters"}', value: 1}]
 
+  # A finding that alternates between the severities raises the warning. One that stays critical raises only its own alert.
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_findings{instance="node1",kind="limit_used",severity="warning"}', values: 1 0 1 0 1 0 1}
+      - {series: 'lapse_findings{instance="node1",kind="limit_used",severity="critical"}', values: 0 1 0 1 0 1 0}
+      - {series: 'lapse_findings{instance="node1",kind="memory_low",severity="critical"}', values: 1x6}
+      - {series: 'lapse_findings{instance="node1",kind="node_unreachable",severity="critical"}', values: 1x6}
+      - {series: 'lapse_ready{instance="node1"}', values: 1x6}
+    promql_expr_test:
+      - expr: 'count by (kind) (ALERTS{alertname="LapseWarningFinding",alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: [{labels: '{kind="limit_used"}', value: 1}]
+
   - interval: 1m
     input_series:
       - {series: 'up{job="lapse-nodes",instance="node1"}', values: 1x9 0x60}

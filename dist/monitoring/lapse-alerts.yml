@@ -104,8 +104,10 @@ groups:
           description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsecriticalfinding'
 
+      # A critical finding counts until its own alert fires, because a finding that alternates between the severities
+      # would otherwise restart the timers of both alerts.
       - alert: LapseWarningFinding
-        expr: max by (cluster, kind) (lapse_findings{severity="warning",kind!~"node_unreachable|node_degraded|link_down|audit_corrupt|certificate_rejected|point_lost|exposure_open|revocation_pending|probe_inconclusive|backup_old|audit_backup_old"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
+        expr: max by (cluster, kind) ((lapse_findings{severity="warning",kind!~"node_unreachable|node_degraded|link_down|audit_corrupt|certificate_rejected|point_lost|exposure_open|revocation_pending|probe_inconclusive|backup_old|audit_backup_old"} or (lapse_findings{severity="critical",kind!~"no_quorum|node_unreachable|node_lease_lost|disk_low|audit_disputed|history_lost|point_cannot_serve|exposure_open|revocation_pending"} unless on (cluster, kind) ALERTS{alertname="LapseCriticalFinding",alertstate="firing"})) and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -414,7 +414,10 @@ class Rendering(unittest.TestCase):
     def test_a_release_without_alerts_still_declares_that_its_cluster_is_expected(self):
         objects = render("monitoring.enabled=true", "monitoring.alerts=false")
         (rule,) = objects["PrometheusRule", "lapse-expected"]["spec"]["groups"][0]["rules"]
-        self.assertEqual(rule["labels"], {"cluster": "lapse"})
+        (endpoint,) = objects["PodMonitor", "lapse-nodes"]["spec"]["podMetricsEndpoints"]
+        (scraped,) = [each["replacement"] for each in endpoint["relabelings"] if each["targetLabel"] == "cluster"]
+        namespace = objects["PodMonitor", "lapse-nodes"]["metadata"]["namespace"]
+        self.assertEqual((rule["labels"], scraped), ({"cluster": f"{namespace}/lapse"}, f"{namespace}/lapse"))
         self.assertIn(f"or {rule['record']})", (ROOT / "dist/monitoring/lapse-alerts.yml").read_text())
 
 

@@ -2,7 +2,7 @@
 {{- define "lapse.scrape" -}}
 relabelings:
   - {action: replace, targetLabel: job, replacement: {{ last . }}}
-  - {action: replace, targetLabel: cluster, replacement: {{ (first .).Release.Name | quote }}}
+  - {action: replace, targetLabel: cluster, replacement: "{{ (first .).Release.Namespace }}/{{ (first .).Release.Name }}"}
   - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
 {{- end }}
 
@@ -48,7 +48,7 @@ spec:
       rules:
         - record: cluster:lapse_expected:info
           expr: vector(1)
-          labels: {cluster: {{ .Release.Name | quote }}}
+          labels: {cluster: "{{ .Release.Namespace }}/{{ .Release.Name }}"}
 {{- if .Values.monitoring.alerts }}
 {{- $rules := .Files.Get "files/lapse-alerts.yml" }}
 {{- with .Values.monitoring.docsUrl }}
