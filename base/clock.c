@@ -243,14 +243,16 @@ void clock_boot_id(char id[CLOCK_BOOT_ID_SIZE])
     (void)fclose(file); /* The file was only read, so a failure loses nothing. */
 }
 
-bool clock_boot_has_offset(void)
+bool clock_read_boot_offset(int64_t *offset_us)
 {
-    long long seconds, nanoseconds;
+    long long seconds = 0, nanoseconds = 0;
     FILE *file = fopen("/proc/self/timens_offsets", "re");
-    if (file == NULL)
-        return errno != ENOENT; /* A kernel without time namespaces has no such file. */
-    const bool is_zero = fscanf(file, "monotonic %*s %*s boottime %lld %lld", &seconds, &nanoseconds) == 2 &&
-                         seconds == 0 && nanoseconds == 0;
-    (void)fclose(file); /* The file was only read, so a failure loses nothing. */
-    return !is_zero;
+    bool is_known = file == NULL && errno == ENOENT; /* A kernel without time namespaces has no such file. */
+    if (file != NULL) {
+        is_known = fscanf(file, "monotonic %*s %*s boottime %lld %lld", &seconds, &nanoseconds) == 2;
+        (void)fclose(file); /* The file was only read, so a failure loses nothing. */
+    }
+    if (is_known)
+        *offset_us = seconds * 1000000 + nanoseconds / 1000;
+    return is_known;
 }

@@ -21,9 +21,9 @@ int64_t clock_unreported_pause_ms(void);
 /* Writes the kernel's identifier of the current boot, or "" if it is unavailable. A file that stores the identifier
  * shows whether the process that wrote it can still be running. */
 void clock_boot_id(char id[CLOCK_BOOT_ID_SIZE]);
-/* Returns true if a time namespace shifts this process's boot clock, or if that cannot be ruled out. Another process
- * with the same boot ID may then have a different boot clock. */
-bool clock_boot_has_offset(void);
+/* Gets the amount by which a time namespace shifts this process's boot clock, which is 0 outside such a namespace.
+ * Returns false, and leaves `offset_us` unchanged, if the amount cannot be read. */
+bool clock_read_boot_offset(int64_t *offset_us);
 /* Returns CLOCK_REALTIME in milliseconds since the Unix epoch. */
 int64_t clock_wall_ms(void);
 #define CLOCK_TEXT_SIZE 32

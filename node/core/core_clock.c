@@ -60,7 +60,7 @@ bool core_clock_open(struct core *core, struct clock_memory *memory, int64_t *re
     struct lapse_error error;
     side_file_open(&clock->file, core->disk, "clock", FILE_BYTES_MAX);
     clock_boot_id(clock->boot_id);
-    if (clock->boot_id[0] == '\0' || clock_boot_has_offset())
+    if (!clock_read_boot_offset(&core->boot_offset_us) || core->boot_offset_us != 0 || clock->boot_id[0] == '\0')
         (void)snprintf(clock->boot_id, sizeof clock->boot_id, NO_BOOT_ID);
     core->clock = clock;
     core->wall_is_set = wall_is_set();

@@ -105,6 +105,7 @@ class NeverLate(unittest.TestCase):
                 "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"
             )
             self.assertFalse(response.allowed)
+            self.assertFalse(cluster.status(cluster.leader()).cluster_time.unverified)
             ended = eventually(
                 "the grant expires",
                 lambda: [

@@ -51,9 +51,10 @@ WRAP(void, clock_boot_id, (char id[CLOCK_BOOT_ID_SIZE]))
     (void)snprintf(id, CLOCK_BOOT_ID_SIZE, "%s-%u", host->name, host->boots);
 }
 
-WRAP(bool, clock_boot_has_offset, (void))
+WRAP(bool, clock_read_boot_offset, (int64_t *offset_us))
 {
-    return false;
+    *offset_us = 0;
+    return true;
 }
 
 WRAP(struct timespec, clock_moment_after, (uint32_t ms))
