@@ -73,6 +73,7 @@ static void on_clock(void *arg, struct replica_time *now)
     now->boot_us = node_boot_us(node);
     now->wall_ms = node_wall_ms(node);
     now->wall_is_set = !node->wall_is_wrong || node->sim->broken == BREAK_UNSET_CLOCK;
+    now->boot_offset_us = 0;
 }
 
 /* --- The loop ----------------------------------------------------------------------------------------------------- */
