@@ -319,7 +319,7 @@ class DiskFull(unittest.TestCase):
         self.cluster.settings |= {**LARGE_WRITES, "raft-snapshot-bytes": "64MiB"}
         with self.cluster as cluster:
             revoked, bystander = (cluster.request_active(resource=f"disk/{i}") for i in range(2))
-            for i in range(600):  # These requests fill most of the first segment.
+            for i in range(720):  # These requests fill most of the first segment.
                 cluster.stub("dev1", "Grants", self.victim).Request(large_request(i), timeout=60)
             for node in cluster.nodes:
                 space = os.statvfs(node.dir)
@@ -328,7 +328,7 @@ class DiskFull(unittest.TestCase):
             self.assertIn("low on disk space", self.refusal(self.victim))
             segments = count_segments(self.victim)
             while count_segments(self.victim) == segments:
-                lock = {"kind": "LOCK_SUBJECT", "target": f"user:{uuid.uuid4()}", "reason": "r" * 1024}
+                lock = {"kind": "LOCK_SUBJECT", "target": f"user:{uuid.uuid4()}", "reason": "r" * 512}
                 cluster.call("operator", "Locks", "Lock", self.victim, lock=lock)
             for node in cluster.nodes:
                 eventually(

@@ -7,7 +7,7 @@ import pytest
 
 from tests.e2e.login.intermediate_ca import IntermediateCluster
 from tests.support.agent import Agent
-from tests.support.harness import LAPSED, eventually, free_ports, run
+from tests.support.harness import LAPSED, eventually, free_ports, run, spiffe_id
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.no_sanitizer
@@ -27,7 +27,9 @@ class ChainCluster(IntermediateCluster):
     def sign_intermediate(self, days):
         """Returns the intermediate's certificate with another expiry."""
         root = "-CA", self.root / "ca.pem", "-CAkey", self.root / "ca.key"
-        return run("openssl", "x509", "-in", self.dir / "ours/ca.pem", *root, "-days", days).stdout
+        request = run("openssl", "req", "-new", "-key", self.dir / "ours/ca.key", "-subj", "/CN=ours").stdout
+        extensions = self.dir / "ours/extensions"
+        return run("openssl", "x509", "-req", *root, "-days", days, "-extfile", extensions, input=request).stdout
 
     def install_chain(self, name, days, extra=""):
         certificate = self.pki.files(name)[0]
@@ -68,7 +70,7 @@ class ChainExpiry(unittest.TestCase):
             with self.subTest(name):
                 cluster.install_chain(name, 2)
                 self.wait_for_findings("node 1")
-                self.assertIn(f"{NAME} node 1", cluster.output("operator", "cluster", "check", code=1))
+                self.assertIn(f"{NAME} node 1", cluster.lapse("operator", "cluster", "check", code=1).stdout)
                 eventually("the metric", lambda: first.metric("lapse_certificate_remaining_seconds") <= 2 * DAY_S)
                 self.assertGreater(second.metric("lapse_certificate_remaining_seconds"), 30 * DAY_S)
                 cluster.install_chain(name, 700)
@@ -91,10 +93,10 @@ class ChainExpiry(unittest.TestCase):
 
     def test_the_chain_of_a_point_is_reported_by_the_point_and_by_all_nodes(self):
         cluster, (metrics_port,) = self.cluster, free_ports(1)
-        cluster.lapse("operator", "cluster", "roles", "set", "workload:proxy1", "enforcer")
+        cluster.lapse("operator", "cluster", "roles", "set", spiffe_id("proxy1"), "enforcer")
         cluster.install_chain("proxy1", 2)
         settings = f"discover-endpoints = no\n[metrics]\nlisten = 127.0.0.1:{metrics_port}"
-        self.addCleanup(Agent(cluster, "web", cluster.nodes[:1], settings=settings).start().kill)
+        self.addCleanup(Agent(cluster, "web", cluster.nodes[:1], settings=settings).start().stop)
         self.wait_for_findings("point web")
         for node in cluster.nodes:
             eventually("each node names the CA", lambda: f"{NAME} point web" in cluster.status(node).verdict)
