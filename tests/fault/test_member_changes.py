@@ -118,7 +118,7 @@ class MemberChanges(unittest.TestCase):
         self.assertNotIn(4, self.roles(self.leader), "the addition must be lost")
 
         self.cluster.call("operator", "Cluster", "AddNode", self.leader, node_id=4, address=add[2])
-        self.assertIn("node.join", self.command(*add, "--timeout", "3s", code=9, node=self.leader))
+        self.assertRegex(self.command(*add, "--timeout", "3s", code=9, node=self.leader), "node.join.* restart")
         node.kill()
         node.place = ["env", f"LAPSED_NODE_JOIN={self.cluster.members}"]
         node.start()
