@@ -1,4 +1,4 @@
-/* The period in which a certificate, or a whole certificate chain, is valid. */
+/* The validity of a certificate, which ends with the first expiry in its chain (certificate_chain_validity). */
 #ifndef LAPSE_NET_VALIDITY_H
 #define LAPSE_NET_VALIDITY_H
 

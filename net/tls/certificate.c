@@ -9,7 +9,6 @@
 #include <openssl/x509v3.h>
 
 #include "base/check.h"
-#include "base/minmax.h"
 
 /* Value of the login CA's marker extension. It is only informational, for tools that print the certificate. */
 #define MARK_TEXT "login authority"
@@ -42,14 +41,12 @@ struct validity certificate_ca_validity(const X509 *ca)
 
 struct validity certificate_chain_validity(const STACK_OF(X509) * chain)
 {
-    struct validity whole = certificate_validity(sk_X509_value(chain, 0));
-    for (int i = 1; i < sk_X509_num(chain); i++) {
-        const struct validity ca = certificate_validity(sk_X509_value(chain, i));
-        const int64_t from_s = max_i64(whole.from_s, ca.from_s);
-        if (ca.until_s < whole.until_s)
+    const struct validity leaf = certificate_validity(sk_X509_value(chain, 0));
+    struct validity whole = leaf;
+    for (int i = 1; i < sk_X509_num(chain); i++)
+        if (certificate_validity(sk_X509_value(chain, i)).until_s < whole.until_s)
             whole = certificate_ca_validity(sk_X509_value(chain, i));
-        whole.from_s = from_s;
-    }
+    whole.from_s = leaf.from_s;
     return whole;
 }
 

@@ -18,7 +18,8 @@
 struct validity certificate_validity(const X509 *certificate);
 /* Like certificate_validity, but also sets the member `ca` to the certificate's subject. */
 struct validity certificate_ca_validity(const X509 *ca);
-/* Returns the period in which all certificates of a chain are valid. The chain must begin with its leaf. */
+/* Returns the period from the start of a chain's leaf, which must be its first certificate, to the first expiry in the
+ * chain. A CA that was signed again later therefore does not make the leaf look short-lived. */
 struct validity certificate_chain_validity(const STACK_OF(X509) * chain);
 /* Computes the SHA-256 of the public key's SubjectPublicKeyInfo in DER. */
 void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32]);
