@@ -143,8 +143,13 @@ Test(tls_anchors, an_expired_anchor_is_rejected)
     struct fixture_leaf expired = ca_below("root");
     expired.from_s = -7200;
     expired.until_s = -60;
-    create_anchor(expired);
-    refuse_crafted(operator_from("ours"), "has expired");
+    fixture_craft(dir, "expired", &expired);
+    add_to_ca_file("expired.pem");
+    refuse_crafted(operator_from("expired"), "has expired");
+
+    const struct tls_files files = fixture_files(dir, "crafted");
+    struct tls_identity *identity = NULL;
+    expect_eq(tls_identity_load(&files, &identity, NULL).code, LAPSE_UNAUTHENTICATED, "its owner rejects it, too");
 }
 
 Test(tls_anchors, the_extended_key_usage_of_the_anchor_applies)
