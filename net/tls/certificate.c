@@ -26,6 +26,30 @@ struct validity certificate_validity(const X509 *certificate)
                              .until_s = unix_seconds(X509_get0_notAfter(certificate))};
 }
 
+struct validity certificate_ca_validity(const X509 *ca)
+{
+    struct validity validity = certificate_validity(ca);
+    BIO *subject = BIO_new(BIO_s_mem());
+    CHECK(subject != NULL);
+    /* This format escapes control characters and all bytes outside ASCII, and usually begins with the common name. */
+    if (X509_NAME_print_ex(subject, X509_get_subject_name(ca), 0, XN_FLAG_RFC2253) <= 0 ||
+        BIO_read(subject, validity.ca, sizeof validity.ca - 1) <= 0)
+        (void)snprintf(validity.ca, sizeof validity.ca, "no subject");
+    BIO_free(subject);
+    return validity;
+}
+
+struct validity certificate_chain_validity(const STACK_OF(X509) * chain)
+{
+    const struct validity leaf = certificate_validity(sk_X509_value(chain, 0));
+    struct validity whole = leaf;
+    for (int i = 1; i < sk_X509_num(chain); i++)
+        if (certificate_validity(sk_X509_value(chain, i)).until_s < whole.until_s)
+            whole = certificate_ca_validity(sk_X509_value(chain, i));
+    whole.from_s = leaf.from_s;
+    return whole;
+}
+
 void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32])
 {
     unsigned char *der = NULL;

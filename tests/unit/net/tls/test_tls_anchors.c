@@ -143,8 +143,13 @@ Test(tls_anchors, an_expired_anchor_is_rejected)
     struct fixture_leaf expired = ca_below("root");
     expired.from_s = -7200;
     expired.until_s = -60;
-    create_anchor(expired);
-    refuse_crafted(operator_from("ours"), "has expired");
+    fixture_craft(dir, "expired", &expired);
+    add_to_ca_file("expired.pem");
+    refuse_crafted(operator_from("expired"), "has expired");
+
+    const struct tls_files files = fixture_files(dir, "crafted");
+    struct tls_identity *identity = NULL;
+    expect_eq(tls_identity_load(&files, &identity, NULL).code, LAPSE_UNAUTHENTICATED, "its owner rejects it, too");
 }
 
 Test(tls_anchors, the_extended_key_usage_of_the_anchor_applies)
@@ -186,4 +191,34 @@ Test(tls_anchors, the_reported_ca_expiry_is_that_of_the_intermediate)
     expect_eq(tls_identity_authority_validity(identity).until_s, certificate_validity(certificate).until_s);
     tls_identity_unref(identity);
     X509_free(certificate);
+}
+
+/* Creates `issuing` again with this remaining validity, and the certificate `brief` below it, which lasts an hour. */
+static void issue_below_brief_ca(long until_s)
+{
+    struct fixture_leaf issuing = ca_below("ours"), leaf = operator_from("issuing");
+    issuing.from_s = -7200;
+    issuing.until_s = until_s;
+    fixture_craft(dir, "issuing", &issuing);
+    fixture_craft(dir, "brief", &leaf);
+}
+
+Test(tls_anchors, a_connection_is_closed_when_an_intermediate_of_its_chain_expires)
+{
+    struct end client = {0};
+    issue_below_brief_ca(4);
+    listen_as("node", NULL);
+    connect_as("brief", NULL, &client);
+    RUN_UNTIL(server.closed && client.closed);
+    expect(server.opened, "%s", server.why.message);
+    expect_not_null(strstr(server.why.message, "the CA certificate \"CN="), "%s", server.why.message);
+}
+
+Test(tls_anchors, the_refusal_of_a_chain_names_its_expired_intermediate)
+{
+    issue_below_brief_ca(-60);
+    listen_as("node", NULL);
+    refuse_client((struct raw){.certificate = "brief", .alpn = ALPN}, LAPSE_UNAUTHENTICATED,
+                  "the CA certificate \"CN=");
+    expect_accepted("user");
 }
