@@ -39,7 +39,7 @@
       "Number of writes at this node that failed with an unknown outcome")                                             \
     X(METRIC_READS, counter, "lapse_reads_total", "Number of linearizable reads that this node accepted")              \
     X(METRIC_RENEWALS_UNCONFIRMED, counter, "lapse_login_renewals_unconfirmed_total",                                  \
-      "Number of logins that this node renewed while the issuer was down or the cluster could not commit")             \
+      "Number of logins that this node renewed although the cluster could not commit the renewal")                     \
     X(METRIC_RENEWALS_FAILED, counter, "lapse_login_renewals_failed_total",                                            \
       "Number of login renewals at this node that failed although the issuer had not rejected the user")               \
     X(METRIC_SCIM_REQUESTS, counter, "lapse_scim_requests_total", "Number of requests from SCIM clients at this node") \

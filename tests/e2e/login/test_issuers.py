@@ -278,9 +278,9 @@ class Issuers(unittest.TestCase):
         )
         self.assertLess(time.monotonic() - begin, 60, "the 50 timeouts of 2 s must not add up")
         for response in responses:
-            self.check(response, "outage", "UNAVAILABLE", "Retry")
+            self.check(response, "failed", "UNAVAILABLE", "Retry")
 
-    def test_a_timeout_in_the_queue_is_no_outage(self):
+    def test_a_renewal_can_time_out_in_the_queue(self):
         """The renewals of one login run one at a time, so its user can delay them beyond the timeout."""
         node, renew = self.node(timeout="5s"), self.issuer.renew
         self.issuer.renew = lambda form: time.sleep(0.5) or renew(form)
@@ -332,11 +332,11 @@ class Issuers(unittest.TestCase):
         login = self.check(self.log_in(node), "none", "OK")
         renew = lambda: node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")
         self.issuer.huge = True
-        self.check(renew(), "outage", "UNAVAILABLE", "too large")
+        self.check(renew(), "failed", "UNAVAILABLE", "too large")
         self.issuer.huge, self.issuer.status = False, 503
-        self.check(renew(), "outage", "UNAVAILABLE", "HTTP 503")
+        self.check(renew(), "failed", "UNAVAILABLE", "HTTP 503")
         self.issuer.status, self.issuer.refuses = None, "invalid_client"
-        self.check(renew(), "outage", "FAILED_PRECONDITION", "client-secret-file")
+        self.check(renew(), "failed", "FAILED_PRECONDITION", "client-secret-file")
         self.issuer.refuses, self.issuer.short_tokens, self.issuer.userinfo_refuses = None, True, True
         half = self.check(renew(), "failed", "UNAVAILABLE", "userinfo")
         self.issuer.userinfo_refuses = False
@@ -356,7 +356,7 @@ class Issuers(unittest.TestCase):
             self.issuer.refuses = "account_disabled"
             self.check(renew(), "refused", "UNAUTHENTICATED", "log in again")
             self.issuer.refuses = "invalid_client"
-            self.check(renew(), "outage", "FAILED_PRECONDITION", "client-secret-file")
+            self.check(renew(), "failed", "FAILED_PRECONDITION", "client-secret-file")
 
     def test_issuer_misconfiguration_ends_no_login(self):
         """Covers faults in the issuer's clock, its keys and the issuer document. Unlike invalid claims that a user has

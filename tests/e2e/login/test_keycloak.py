@@ -255,7 +255,7 @@ def test_the_synchronizer_recovers_from_a_missing_realm(site):
     site.admin("PUT", "", realm="renamed")
     try:
         site.assert_outage_is_reported()
-        assert site.bystander.renew()
+        assert site.service.connect(site.bystander) and not site.bystander.renew()
         last_success = site.metric(SUCCESS)
     finally:
         site.keycloak.token_expiry = 0
@@ -286,7 +286,8 @@ def test_2000_users(site):
         assert_access_ends(person)
 
 
-def test_a_bystander_keeps_access_through_an_outage(site):
+def test_a_bystander_keeps_access_through_an_outage(shared_site):
+    site = shared_site  # The fixture `site` would renew the login afterwards.
     site.keycloak.stop()
     site.assert_outage_is_reported()
-    assert site.bystander.renew() and site.service.connect(site.bystander)
+    assert site.service.connect(site.bystander) and not site.bystander.renew() and echoes(site.bystander.connection)

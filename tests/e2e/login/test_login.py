@@ -343,7 +343,8 @@ rules:
         dba = self.person("dba3", ["dba"])
         dba.log_in("--issuer", "corp")
         self.issuer.refuses = "temporarily_unavailable"
-        self.wait_until_due()
+        self.assertFalse(dba.renew())
+        self.issuer.refuses = None
         self.assertIn("approver", dba.lapse("whoami"))
         self.issuer.refuses = "invalid_grant"
         self.wait_until_due()

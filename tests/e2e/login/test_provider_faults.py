@@ -8,17 +8,16 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-import pytest
-
 from tests.e2e.login.tcp_service import TcpService, echoes
 from tests.support.harness import LONG_LEASES, eventually
 from tests.support.login_cluster import Issuer, LoginCluster, Person
 
 UNCONFIRMED, FAILED = (f"lapse_login_renewals_{name}_total" for name in ("unconfirmed", "failed"))
 # Each fault is an HTTP status and the member "error". Status 0 closes the connection.
-OUTAGES = [(0, None), (200, None), (404, None), (503, None), (500, "unknown_error"), (401, "invalid_client")]
-OTHER_FAULTS = [(400, None), (403, None), (403, "Forbidden"), (413, None), (429, None), (400, "invalid_request")]
-OTHER_FAULTS += [(400, "slow_down"), (429, "access_denied"), (403, "Access denied"), (401, "blocked")]
+FAULTS = [(0, None), (200, None), (404, None), (503, None), (500, "unknown_error"), (400, None), (403, None)]
+FAULTS += [(403, "Forbidden"), (413, None), (429, None), (400, "invalid_request"), (400, "slow_down")]
+FAULTS += [(429, "access_denied"), (403, "Access denied"), (401, "blocked"), (401, "invalid_client")]
+FAULTS += [(403, "unauthorized_client"), (401, "server_error"), (403, "temporarily_unavailable")]
 RULE = {"name": "dba", "requesters": ["group:dba"], "resources": ["db/*"], "approval": {"automatic": True}}
 
 
@@ -62,29 +61,39 @@ class ProviderFaults(unittest.TestCase):
         return mock.patch.object(self.issuer, "token", respond)
 
     def test_a_disabled_user_gains_nothing_by_causing_a_failure(self):
+        """The second kind of failure is that of a rate limit, which the user can exhaust for the whole node."""
         leaver = self.start_work("leaver")
         del self.issuer.people["leaver"]
-        for fault in OUTAGES + OTHER_FAULTS:
-            with self.inject(*fault, only_token=leaver.refresh_token()):
-                self.assertFalse(leaver.renew(), fault)
+        for only_token in leaver.refresh_token(), None:
+            for fault in FAULTS:
+                with self.inject(*fault, only_token):
+                    self.assertFalse(leaver.renew(), fault)
         self.assertTrue(echoes(leaver.connection))
         self.assertFalse(leaver.renew())
         eventually("the explicit rejection closes the session", lambda: not echoes(leaver.connection))
 
-    def test_only_an_outage_yields_a_certificate_and_no_fault_closes_a_session(self):
+    def test_no_fault_yields_a_certificate_or_closes_a_session(self):
         dev = self.start_work("dev3")
         before = {name: self.node.metric(name) for name in (UNCONFIRMED, FAILED)}
-        for fault in OUTAGES + OTHER_FAULTS:
+        dev.login_file("certificate.pem").unlink()
+        for fault in FAULTS:
             with self.inject(*fault):
-                self.assertEqual(dev.renew(), fault in OUTAGES, fault)
+                self.assertIn("issuer corp", dev.lapse("whoami", code=None), fault)
+            self.assertFalse(dev.login_file("certificate.pem").exists(), fault)
         self.assertTrue(dev.renew() and echoes(dev.connection))
-        for name, message, faults in (UNCONFIRMED, "without confirmation", OUTAGES), (
-            FAILED,
-            "not renewed",
-            OTHER_FAULTS,
-        ):
-            self.assertEqual(self.node.metric(name) - before[name], len(faults))
-            self.assertEqual(self.node.log().count(f'{message}","principal":"user:dev3'), len(faults))
+        self.assertEqual([self.node.metric(name) - before[name] for name in before], [0, len(FAULTS)])
+        self.assertEqual(self.node.log().count('not renewed","principal":"user:dev3'), len(FAULTS))
+
+    def test_a_valid_certificate_works_during_an_outage(self):
+        """A certificate is backdated by a minute, so one of 59 s is due for renewal at once."""
+        self.cluster.apply_issuer(self.issuer, certificate="59s")
+        self.addCleanup(self.cluster.apply_issuer, self.issuer)
+        dev, n_failed = log_in(self.cluster, self.issuer, "dev8"), self.node.metric(FAILED)
+        certificate = dev.login_file("certificate.pem").read_text()
+        with self.inject(503, None):
+            self.service.open_session(dev)
+            self.assertGreater(self.node.metric(FAILED), n_failed)
+            self.assertEqual(dev.login_file("certificate.pem").read_text(), certificate)
 
     def test_a_failed_renewal_delivers_the_rotated_token(self):
         dev, claims = self.start_work("dev4"), self.issuer.claims
@@ -128,17 +137,6 @@ class ProviderFaults(unittest.TestCase):
         self.assertRaises((ssl.SSLError, ConnectionError), connect, False)
 
 
-@pytest.mark.long
-def test_a_login_survives_an_outage_whose_confirmation_outlasts_the_first_request(tmp_path):
-    """The client waits 30 s for each of two requests, which is less than three of these timeouts."""
-    (issuers := tmp_path / "issuers.conf").write_text("[corp]\ntimeout = 21s\n")
-    with Issuer() as issuer, LoginCluster(settings={"login-issuers": issuers}) as cluster:
-        cluster.apply_issuer(issuer)
-        person = log_in(cluster, issuer, "dev1")
-        issuer.silent = True
-        assert person.renew()
-
-
 def test_an_uncommitted_renewal_yields_a_certificate_only_for_unchanged_groups():
     many = [f"g{i:03}" for i in range(100)]
     changes = {
@@ -158,4 +156,5 @@ def test_an_uncommitted_renewal_yields_a_certificate_only_for_unchanged_groups()
             state.write_text(json.dumps(json.loads(state.read_text()) | {"nodes": None}))
         issuer.token_barrier = threading.Barrier(len(people), lambda: [node.kill() for node in cluster.nodes[1:]])
         assert list(threads.map(Person.renew, people)) == [before == after for before, after in changes.values()]
+        assert cluster.nodes[0].metric(UNCONFIRMED) == 2
         assert {person.refresh_token() for person in people} == set(issuer.refresh_tokens)
