@@ -40,6 +40,7 @@ class Issuer:
         self.requests = []  # The requested paths, in order.
         self.login_forms = []  # The parameters of each authorization request and device request.
         self.scopes = None  # If this is a list, the discovery document has it, and other scopes are rejected.
+        self.granted_scope = None  # If this is a string, token responses have it as the member "scope".
         # Issues a refresh token only for access_type=offline, and returns verification_url for a device.
         self.is_like_google = False
         self.token_client_port = None  # The source port of the latest request to the token endpoint.
@@ -126,6 +127,7 @@ class Issuer:
             "token_type": "Bearer",
             "access_token": access_token,
             **({} if login.get("is_online") else {"refresh_token": refresh_token}),
+            **({} if self.granted_scope is None else {"scope": self.granted_scope}),
             "id_token": self.sign(
                 self.claims(
                     f"sub-{login['who']}", auth_time=login["time"], acr=login.get("acr", "pwd"), **nonce, **person

@@ -3,7 +3,8 @@
 import json
 import unittest
 
-from tests.e2e.login.tcp_service import request
+from tests.e2e.login.tcp_service import TcpService, echoes, request
+from tests.support.harness import LONG_LEASES
 from tests.support.login_cluster import Issuer, LoginCluster, Person
 
 DENIED, INCOMPLETE, CONFLICT = 2, 9, 10
@@ -13,7 +14,7 @@ ALLOW = {"name": "all", "requesters": ["user:*"], "resources": ["db/*"], "approv
 class DeniedGroups(unittest.TestCase):
     def setUp(self):
         self.issuer = self.enterContext(Issuer())
-        self.cluster = self.enterContext(LoginCluster())
+        self.cluster = self.enterContext(LoginCluster(settings=LONG_LEASES))
         self.operator("cluster", "roles", "set", "user:*", "requester", "--yes")
 
     def operator(self, *args, code=0):
@@ -83,6 +84,48 @@ class DeniedGroups(unittest.TestCase):
             self.assertIn("a deny rule matches", self.person(f"vendor{i}", f"/ext staff/{name}").log_in(code=DENIED))
         (bystander := self.person("bystander", "x" * 200, "a  group:/ext staff/a")).log_in()
         request(bystander)
+
+    def test_a_login_whose_scopes_may_have_hidden_a_group_is_refused(self):
+        self.operator("policy", "apply", self.policy_file("vendors"))
+        dev, absent, staff = self.person("dev3"), {}, {"groups": ["staff"]}
+        # Each case has the configured scopes, those of the token response, the claims, and the missing scope.
+        for scopes, granted, claims, missing in [
+            ("profile teams", "openid profile", absent, "teams"),
+            ("profile teams", "openid profile", {"groups": []}, "teams"),
+            ("profile teams", "openid profile", {"groups": None}, "teams"),
+            ("profile teams", "openid profile teams2", absent, "teams"),
+            ("profile teams", "openid profile microprofile-jwt", staff, "teams"),
+            ("profile teams", None, absent, "teams"),
+            ("profile teams", None, staff, None),
+            ("profile teams", "openid profile", staff, None),
+            ("profile teams", "teams  profile phone", absent, None),
+            ("teams offline_access", "openid teams", absent, None),
+            ("teams offline_access", None, staff, None),
+            (None, "openid profile", absent, "email"),
+            (None, None, absent, None),
+        ]:
+            with self.subTest(scopes=scopes, granted=granted, claims=claims):
+                self.cluster.apply_issuer(self.issuer, scopes=scopes)
+                self.issuer.granted_scope, self.issuer.people["dev3"] = granted, {"preferred_username": "dev3"} | claims
+                if missing:
+                    self.assertIn(f"did not confirm the scope {missing}.", dev.log_in(code=DENIED))
+                else:
+                    dev.log_in()
+
+    def test_a_missing_scope_fails_a_renewal_only_under_a_deny_rule_and_closes_no_session(self):
+        self.cluster.apply_issuer(self.issuer, scopes="profile teams")
+        allow_all = self.write("allow", {"policy": "work", "rules": [ALLOW]})
+        self.operator("policy", "apply", allow_all)
+        service = TcpService(self.cluster, self.addCleanup)
+        (bystander := self.person("bystander", "staff")).log_in()
+        (dev := self.person("dev3")).log_in()
+        service.open_session(dev)
+        self.operator("policy", "apply", self.policy_file("vendors"))
+        self.assertFalse(dev.renew())
+        self.assertIn("did not confirm the scope teams.", dev.lapse("whoami", code=DENIED))
+        self.assertTrue(bystander.renew() and echoes(dev.connection))
+        self.issuer.people["dev3"]["groups"] = ["staff"]
+        self.assertTrue(dev.renew() and echoes(dev.connection))
 
     def test_a_group_beyond_the_limit_is_denied_from_the_next_renewal(self):
         self.operator("issuer", "apply", self.issuer_file())
