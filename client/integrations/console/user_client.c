@@ -153,8 +153,10 @@ void user_client_explain_error(const struct user_client *user, struct lapse_erro
                          credentials->certificate);
     else if (credentials->kind == CONSOLE_LOGIN)
         (void)lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                         "your login has ended: run `lapse login%s%s` in a terminal, and this page will resume",
+                         "your login has ended, or the identity provider cannot renew it: run `lapse login%s%s` in a "
+                         "terminal, and this page will resume",
                          named ? " --profile " : "", named ? credentials->profile : "");
     else
-        (void)lapse_fail(error, LAPSE_UNAUTHENTICATED, "your login has ended: log in again");
+        (void)lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                         "your login has ended, or the identity provider cannot renew it: log in again");
 }

@@ -421,6 +421,12 @@ class Logins(unittest.TestCase):
         )
         console.call("Grants/List")
 
+        issuer.status = 503
+        eventually("the certificate expires", lambda: console.ask("/lapse.v1.Grants/List", {}).status == 401)
+        self.assertIn("identity provider", console.ask("/lapse.v1.Grants/List", {}).json["message"])
+        issuer.status = None
+        eventually("the same login resumes", lambda: console.ask("/lapse.v1.Grants/List", {}).status == 200)
+
         issuer.refuses = "invalid_grant"
         refused = eventually(
             "the login ends", lambda: (response := console.ask("/lapse.v1.Grants/List", {})).status != 200 and response
