@@ -47,7 +47,7 @@ suite monitoring --all   'build'       'Alerts and dashboard queries in a real P
 suite health     --all   'root build'  'What the status displays and alerts report for each injected fault' tests/integrations/common/health/run.sh
 suite console    --all   'build npm'   'The console in Chromium' tests/integrations/console/pages/run.sh
 suite login      --all   'build npm'   'Logins with Chromium and two OpenID providers' tests/integrations/proxy/login_providers/run.sh
-suite keycloak   --all   'build'       'Logins and the synchronizer with the Keycloak in KEYCLOAK_HOME' tests/e2e/login/test_keycloak.py
+suite keycloak   --all   'build'       'Logins and the synchronizer with the Keycloak in KEYCLOAK_HOME' tests/e2e/login/run_keycloak.sh
 suite gateway    --all   'root build npm' 'Single sign-on to Prometheus, with oauth2-proxy and Caddy on PATH' tests/integrations/console/gateway/run.sh
 suite postgres18 --all   'build'       'The database tests on PostgreSQL 18, whose programs must be in PATH' tests/integrations/common/run_postgres18.sh
 suite vault      --all   'build'       'Unattended renewal of certificates by Vault, which must be in PATH' tests/e2e/operations/test_vault.py

@@ -1,4 +1,4 @@
-"""Runs a copy of the Keycloak in KEYCLOAK_HOME, with a certificate from a private CA."""
+"""Runs a copy of the Keycloak in KEYCLOAK_HOME, with a certificate from a private CA, and an LDAP directory."""
 
 import contextlib
 import html
@@ -6,13 +6,15 @@ import json
 import os
 import re
 import shutil
+import socket
 import ssl
 import subprocess
 import time
 import urllib.parse
 import urllib.request
+import uuid
 
-from tests.support.harness import LAPSE, Pki, eventually, free_ports
+from tests.support.harness import LAPSE, Pki, eventually, free_ports, run
 from tests.support.login_cluster import alone
 from tests.support.proxies import Process
 
@@ -86,8 +88,8 @@ class Keycloak(Process):
             data = urllib.parse.urlencode(hidden | entries).encode()
         raise AssertionError(f"Keycloak does not accept the forms: {page}")
 
-    def log_in(self, person, *flags):
-        """Runs `lapse login`, and returns its output."""
+    def log_in(self, person, *flags, edit=lambda url: url, code=0):
+        """Runs `lapse login`, and returns its output. The user opens the address that `edit` returns."""
         cluster = person.cluster
         command = [LAPSE, "login", f"127.0.0.1:{cluster.login_ports[0]}", "--trust", cluster.pki.dir / "ca.pem", *flags]
         options = {"env": person.environment() | {"BROWSER": "/bin/true"}, "text": True}
@@ -97,8 +99,45 @@ class Keycloak(Process):
                 for line in login.stdout:
                     output += line
                     if found := re.search(rf"({self.url}\S+)(?: and enter the code (\S+))?", line):
-                        self.submit_forms(found[1], username=person.name, password=PASSWORD, device_user_code=found[2])
-                assert login.wait() == 0, output
+                        url = edit(found[1])
+                        self.submit_forms(url, username=person.name, password=PASSWORD, device_user_code=found[2])
+                assert login.wait() == code, output
                 return output
             finally:
                 login.kill()
+
+
+class Directory(Process):
+    """Debian's OpenLDAP server, with users and the group dba."""
+
+    def __init__(self, directory):
+        self.port, self.data, self.config = free_ports(1)[0], directory / "ldap", directory / "slapd.conf"
+        self.url = f"ldap://127.0.0.1:{self.port}"
+        schemas = "".join(f"include /etc/ldap/schema/{name}.schema\n" for name in ("core", "cosine", "inetorgperson"))
+        self.config.write_text(f"{schemas}database ldif\nsuffix dc=corp\ndirectory {self.data}\n")
+        super().__init__("slapd", directory, "/usr/sbin/slapd", "-d", 0, "-f", self.config, "-h", self.url)
+
+    def load(self, users, members):
+        """Replaces the entries while the server is stopped. Each user keeps the ID by which Keycloak finds it."""
+        entries = ["dn: dc=corp\nobjectClass: domain\ndc: corp\n"]
+        for name in users:
+            entries.append(
+                f"dn: uid={name},dc=corp\nobjectClass: inetOrgPerson\nuid: {name}\ncn: Test\nsn: User\n"
+                f"mail: {name}@corp.example\nuserPassword: {PASSWORD}\n"
+                f"entryUUID: {uuid.uuid5(uuid.NAMESPACE_X500, name)}\n"
+            )
+        entries.append("dn: cn=dba,dc=corp\nobjectClass: groupOfNames\ncn: dba\n")
+        entries[-1] += "".join(f"member: uid={name},dc=corp\n" for name in members)
+        shutil.rmtree(self.data, ignore_errors=True)
+        self.data.mkdir()
+        run("/usr/sbin/slapadd", "-f", self.config, input="\n".join(entries))
+
+    def start(self):
+        def listens():
+            assert self.process.poll() is None, self.log()
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+        super().start()
+        eventually("slapd listens", listens)
+        return self

@@ -3,6 +3,7 @@
 The tests share one realm, and the last one stops Keycloak. `pytest-3 -s` prints the measurement with 2,000 users."""
 
 import contextlib
+import json
 import os
 import re
 import runpy
@@ -13,7 +14,7 @@ import urllib.request
 
 import pytest
 
-from tests.e2e.login.keycloak import JAVA_OPTIONS, PASSWORD, Keycloak
+from tests.e2e.login.keycloak import JAVA_OPTIONS, PASSWORD, Directory, Keycloak
 from tests.e2e.login.tcp_service import TcpService, echoes, request
 from tests.e2e.scim.senders import ScimCluster
 from tests.support import documents
@@ -38,7 +39,8 @@ class Site:
 
     def __init__(self, keycloak, stack):
         self.keycloak, self.groups = keycloak, {}
-        (issuers := keycloak.home / "issuers.conf").write_text(f"[corp]\nca-file = {keycloak.ca_file}\ntimeout = 25s\n")
+        options = f"ca-file = {keycloak.ca_file}\ntimeout = 25s\n"
+        (issuers := keycloak.home / "issuers.conf").write_text(f"[corp]\n{options}[scoped]\n{options}")
         self.cluster = cluster = stack.enter_context(ScimCluster(settings=LONG_LEASES | {"login-issuers": issuers}))
         self.dir = shutil.copytree(ROOT / "dist/keycloak", cluster.dir / "keycloak")
         self.urls = f"{keycloak.url}/realms/corp", f"https://localhost:{cluster.scim_ports[0]}/scim/v2"
@@ -51,6 +53,8 @@ class Site:
         (self.dir / "teams.yaml").write_text(POLICY)
         cluster.output("operator", "policy", "apply", self.dir / "teams.yaml")
         cluster.output("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+        # The tests remove more users than the default limits allow in an hour.
+        cluster.output("operator", "lifecycle", "set", "--movers", "20", "--leavers", "20")
         self.service = TcpService(cluster, stack.callback)
         self.bystander = self.start_work("bystander", "/dba")
 
@@ -113,6 +117,31 @@ class Site:
         person = self.add_user(name, group)
         assert f"Groups: group:{group}\n" in self.keycloak.log_in(person)
         return self.service.open_session(person)
+
+    def add_directory(self, url):
+        """Makes the realm import users and their groups from LDAP. Returns the path of the provider."""
+
+        def add_component(provider, kind, settings, **more):
+            more |= {"providerId": provider, "providerType": f"org.keycloak.storage.{kind}"}
+            config = {name: [value] for name, value in settings.items()}
+            return self.admin("POST", "/components", name=provider, config=config, **more)
+
+        users = {"vendor": "other", "connectionUrl": url, "authType": "none", "editMode": "READ_ONLY"}
+        users |= {"usersDn": "dc=corp", "userObjectClasses": "inetOrgPerson", "uuidLDAPAttribute": "entryUUID"}
+        users |= {"usernameLDAPAttribute": "uid", "rdnLDAPAttribute": "uid"}
+        groups = {"groups.dn": "dc=corp", "mode": "READ_ONLY", "preserve.group.inheritance": "false"}
+        provider = add_component("ldap", "UserStorageProvider", users)
+        add_component("group-ldap-mapper", "ldap.mappers.LDAPStorageMapper", groups, parentId=provider)
+        return f"/components/{provider}"
+
+    def load_synchronizer(self, monkeypatch):
+        """Returns the synchronizer's function for one cycle and its two clients, which run in this process."""
+        monkeypatch.setenv("SSL_CERT_FILE", str(self.ca_file))
+        program = runpy.run_path(str(self.dir / "lapse-keycloak-sync"))
+        return program["synchronize"], *(
+            program[kind](urllib.parse.urlsplit(url), (self.dir / "credentials" / secret).read_text().strip())
+            for kind, url, secret in zip(("Keycloak", "Scim"), self.urls, ("client-secret", "scim-token"))
+        )
 
     def metric(self, name):
         with contextlib.suppress(OSError), urllib.request.urlopen(f"http://{self.metrics_address}/metrics") as response:
@@ -198,12 +227,7 @@ def test_a_renewal_detects_a_disabled_user_who_can_later_return(site):
 
 def test_only_a_lookup_confirms_a_removal(site, monkeypatch):
     """Runs single cycles in this process, and alters some of their requests to Keycloak."""
-    monkeypatch.setenv("SSL_CERT_FILE", str(site.ca_file))
-    program = runpy.run_path(str(site.dir / "lapse-keycloak-sync"))
-    keycloak, scim = (
-        program[kind](urllib.parse.urlsplit(url), (site.dir / "credentials" / secret).read_text().strip())
-        for kind, url, secret in zip(("Keycloak", "Scim"), site.urls, ("client-secret", "scim-token"))
-    )
+    synchronize, keycloak, scim = site.load_synchronizer(monkeypatch)
     get, send = keycloak.request, scim.send
 
     def run_cycle(pattern, replacement):
@@ -211,7 +235,7 @@ def test_only_a_lookup_confirms_a_removal(site, monkeypatch):
         methods = []
         keycloak.request = lambda method, path, *more: get(method, re.sub(pattern, replacement, path), *more)
         scim.send = lambda method, *more: methods.append(method) or send(method, *more)
-        program["synchronize"](keycloak, scim)
+        synchronize(keycloak, scim)
         return [method for method in methods if method not in ("GET", "DELETE")]
 
     leaver, mover = site.start_work("leaver", "/dba"), site.start_work("mover", "/teams/solo")
@@ -228,6 +252,105 @@ def test_only_a_lookup_confirms_a_removal(site, monkeypatch):
         assert_access_ends(mover)
         assert echoes(leaver.connection)
     assert_access_ends(leaver)
+
+
+def test_groups_that_differ_only_in_case_are_both_synchronized(site):
+    with site.stopped_after_two_cycles():
+        people = {path: site.start_work(f"case-{i}", path) for i, path in enumerate(["/teams/OPS", "/teams/ops"])}
+    for path in list(people):
+        site.wait_cycles()
+        assert site.metric("failures_total") == 0 and all(echoes(each.connection) for each in people.values())
+        site.admin("DELETE", people[path].path + site.group(path))
+        with site.stopped_after_two_cycles():
+            assert_access_ends(people.pop(path))
+
+
+@pytest.fixture
+def directory(site, tmp_path):
+    """An LDAP directory whose users are in the group /dba and have open sessions. They are in `directory.people`."""
+    directory, names = Directory(tmp_path), ["ldap-stayer", "ldap-leaver", "ldap-mover"]
+    directory.load(users=names, members=names)
+    with contextlib.ExitStack() as stack:
+        stack.callback(directory.start().stop)
+        stack.callback(site.admin, "DELETE", site.add_directory(directory.url))
+        directory.people = [Person(site.cluster, name) for name in names]
+        for person in directory.people:
+            assert "Groups: group:/dba\n" in site.keycloak.log_in(person)
+            person.id = site.admin("GET", f"/users?username={person.name}")[0]["id"]
+            site.service.open_session(person)
+        yield directory
+
+
+def test_an_ldap_outage_delays_only_the_removals_of_the_directory(site, directory, monkeypatch):
+    stayer, leaver, mover = directory.people
+    local = site.start_work("local-leaver", "/dba")
+
+    def begin_outage():
+        directory.stop()
+        site.admin("POST", "/clear-user-cache")
+        assert not site.admin("GET", f"/users/{stayer.id}")["enabled"]
+
+    site.wait_cycles()
+    begin_outage()
+    site.admin("PUT", local.path, enabled=False)
+    site.assert_outage_is_reported()
+    with site.stopped_after_two_cycles():
+        assert_access_ends(local)
+        for step in f"deactivate user {stayer.id}", f"remove member {stayer.id} of /dba":
+            assert f"cannot check or {step}" in site.synchronizer.log()
+        assert all(echoes(person.connection) for person in directory.people)
+
+        # The directory recovers between the first lookup of a user and the request for the credentials.
+        synchronize, keycloak, scim = site.load_synchronizer(monkeypatch)
+        get = keycloak.get
+
+        def recover_before_credentials(path, **query):
+            if path.endswith("/credentials") and directory.process is None:
+                directory.start()
+            return get(path, **query)
+
+        keycloak.get = recover_before_credentials
+        synchronize(keycloak, scim)
+        assert directory.process and all(echoes(person.connection) for person in directory.people)
+
+        # Keycloak rejects a renewal during the outage, which closes the session but revokes no grant.
+        begin_outage()
+        assert not stayer.renew()
+        eventually("the session is closed", lambda: not echoes(stayer.connection))
+        directory.load(users=[stayer.name, mover.name], members=[stayer.name])
+        directory.start()
+    with site.stopped_after_two_cycles():
+        assert_access_ends(leaver)
+        assert_access_ends(mover)
+        assert site.metric("failures_total") == 0
+    site.keycloak.log_in(stayer)
+    assert eventually("the grant from before the outage is valid", lambda: site.service.connect(stayer))
+
+
+def test_a_user_cannot_evade_a_deny_rule_by_changing_the_scopes(site):
+    """A second client sends the groups only for an optional scope."""
+    client = json.loads((site.dir / "client.json").read_text()) | {"clientId": "scoped"}
+    scope = {"name": "groups", "protocol": "openid-connect", "protocolMappers": client.pop("protocolMappers")}
+    scope_id = site.admin("POST", "/client-scopes", attributes={"include.in.token.scope": "true"}, **scope)
+    site.admin("PUT", f"/clients/{site.admin('POST', '/clients', **client)}/optional-client-scopes/{scope_id}")
+    deny = {"name": "no-vendors", "deny": True, "requesters": ["group:/teams/vendors"], "resources": ["db/*"]}
+    (policy := site.dir / "vendors.yaml").write_text(json.dumps({"policy": "vendors", "rules": [deny]}))
+    vendor, loner = site.add_user("vendor", "/teams/vendors"), site.add_user("loner", "/dba")
+    site.admin("DELETE", loner.path + site.group("/dba"))
+    issuer = {"issuer": "scoped", "url": site.urls[0], "client_id": "scoped", "scopes": "profile email groups"}
+    issuer["person"] = {"name": "preferred_username", "groups": "groups"}
+    (file := site.dir / "scoped.yaml").write_text(json.dumps(issuer))
+    with contextlib.ExitStack() as stack:
+        site.cluster.output("operator", "issuer", "apply", file)
+        stack.callback(site.cluster.output, "operator", "issuer", "remove", "scoped", "--accounts")
+        site.cluster.output("operator", "policy", "apply", policy)
+        for other in "", "%20microprofile-jwt":
+            options = {"edit": lambda url: url.replace("%20groups", other), "code": DENIED}
+            assert "did not confirm the scope groups." in site.keycloak.log_in(vendor, "--issuer", "scoped", **options)
+        for person in vendor, loner:
+            site.keycloak.log_in(person, "--issuer", "scoped")
+            assert person.renew()
+        assert "rule no-vendors denies" in request(vendor, code=DENIED)
 
 
 def test_a_device_logs_in_with_pkce_and_its_logout_revokes_the_offline_token(site):
