@@ -602,6 +602,20 @@ static void list_file(const struct audit_db *db, uint64_t first, const char *pat
         listing->result = audit_catalog_put(&listing->db->catalog, &segment, listing->error);
 }
 
+/* Deletes the rollback journal of a closed segment, because a read-only connection rejects a file that has a journal.
+ * Release 1.0.0-rc.2 did not sync that deletion, so a power cut could undo it. The journal is obsolete, because the
+ * catalog lists a segment as closed only after the segment's last commit. */
+static void remove_obsolete_journal(const struct audit_db *db, uint64_t first, const char *path, void *writable_db)
+{
+    char journal[AUDIT_DB_PATH_SIZE];
+    struct audit_catalog_segment known;
+    struct lapse_error ignored;
+    audit_db_path(db, first, journal);
+    if (first != 0 && cstr_append(journal, sizeof journal, "-journal") && strcmp(path, journal) == 0 &&
+        lapse_is_ok(find_entry(writable_db, first, &known, &ignored)) && known.is_closed)
+        (void)unlink(path);
+}
+
 /* Adds the segments that a new or outdated catalog lacks. They are trusted only if their hash chain leads to the
  * hash from the Raft log, so all of them are verified and closed again. */
 static lapse_result list_again(struct audit_db *db, uint64_t last_listed, struct lapse_error *error)
@@ -636,6 +650,7 @@ static lapse_result begin_writing(struct audit_db *db, const struct audit_origin
     if (!lapse_is_ok(result))
         return result;
     for_each_file(db, remove_if_forgotten, NULL);
+    for_each_file(db, remove_obsolete_journal, db);
     audit_origin_save(db->dir, &db->catalog);
     result = list_again(db, last.first, error);
     if (!lapse_is_ok(result))

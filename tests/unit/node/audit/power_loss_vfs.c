@@ -1,7 +1,8 @@
 #include "tests/unit/node/audit/power_loss_vfs.h"
 
-#include <dirent.h>
 #include <fcntl.h>
+#include <glob.h>
+#include <libgen.h>
 #include <sqlite3.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -14,6 +15,7 @@
 #include "base/check.h"
 
 #define NOTES ".undo"
+#define DELETED ".deleted"
 #define NAME_SIZE 256
 
 /* An undo record. Before the write, the file had `size` bytes. The `len` old bytes at `offset` follow this struct. */
@@ -26,7 +28,39 @@ struct file {
     sqlite3_file base;
     int notes; /* Undo log, or -1 if this type of file does not survive a power failure. */
     sqlite3_file *real;
+    /* The path of a journal or a WAL until its first sync, with which SQLite also syncs the directory. Else NULL. */
+    const char *new_path;
 };
+
+/* Calls `action` for each file in `dir` whose name ends with `suffix`. `stem` is its path without the suffix. */
+static void for_each_suffix(const char *dir, const char *suffix, unsigned kept,
+                            void (*action)(const char *path, const char *stem, unsigned kept))
+{
+    char pattern[NAME_SIZE], stem[NAME_SIZE];
+    glob_t found;
+    (void)snprintf(pattern, sizeof pattern, "%s/*%s", dir, suffix);
+    if (glob(pattern, 0, NULL, &found) != 0)
+        return;
+    for (char **path = found.gl_pathv; *path != NULL; path++) {
+        (void)snprintf(stem, sizeof stem, "%.*s", (int)(strlen(*path) - strlen(suffix)), *path);
+        action(*path, stem, kept);
+    }
+    globfree(&found);
+}
+
+static void remove_file(const char *path, const char *stem, unsigned kept)
+{
+    (void)stem, (void)kept;
+    (void)unlink(path);
+}
+
+/* Makes the deletions in the directory of `path` permanent. */
+static void sync_directory(const char *path)
+{
+    char dir[NAME_SIZE];
+    (void)snprintf(dir, sizeof dir, "%s", path);
+    for_each_suffix(dirname(dir), DELETED, 0, remove_file);
+}
 
 static sqlite3_file *real_of(sqlite3_file *file)
 {
@@ -73,8 +107,11 @@ static int on_truncate(sqlite3_file *file, sqlite3_int64 size)
 static int on_sync(sqlite3_file *file, int flags)
 {
     (void)flags; /* The failure is only simulated, so no real sync is needed. */
-    const struct file *mine = (const struct file *)file;
+    struct file *mine = (struct file *)file;
     CHECK(mine->notes < 0 || ftruncate(mine->notes, 0) == 0);
+    if (mine->new_path != NULL)
+        sync_directory(mine->new_path);
+    mine->new_path = NULL;
     return SQLITE_OK;
 }
 
@@ -175,7 +212,22 @@ static int on_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, int f
         mine->notes = open(notes, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
         CHECK(mine->notes >= 0);
     }
+    if ((flags & SQLITE_OPEN_CREATE) != 0 && (flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_WAL)) != 0)
+        mine->new_path = name;
     mine->base.pMethods = &methods;
+    return SQLITE_OK;
+}
+
+/* Keeps the file under another name until the directory is synced. */
+static int on_delete(sqlite3_vfs *vfs, const char *name, int syncs_directory)
+{
+    char deleted[NAME_SIZE];
+    (void)vfs;
+    (void)snprintf(deleted, sizeof deleted, "%s" DELETED, name);
+    if (rename(name, deleted) != 0)
+        return SQLITE_IOERR_DELETE_NOENT;
+    if (syncs_directory)
+        sync_directory(name);
     return SQLITE_OK;
 }
 
@@ -187,6 +239,7 @@ void power_loss_vfs_enable(void)
     vfs.zName = "power-loss";
     vfs.szOsFile = sizeof(struct file);
     vfs.xOpen = on_open;
+    vfs.xDelete = on_delete;
     vfs.pNext = NULL;
     CHECK(sqlite3_vfs_register(&vfs, 1) == SQLITE_OK);
 }
@@ -225,11 +278,9 @@ static void undo_changes(const char *path, const uint8_t *notes, size_t len, uns
     free(starts);
 }
 
-static void undo_file(const char *notes_path, unsigned kept)
+static void undo_file(const char *notes_path, const char *path, unsigned kept)
 {
-    char path[NAME_SIZE];
     struct stat about;
-    (void)snprintf(path, sizeof path, "%.*s", (int)(strlen(notes_path) - strlen(NOTES)), notes_path);
     int fd = open(notes_path, O_RDONLY | O_CLOEXEC);
     CHECK(fd >= 0 && fstat(fd, &about) == 0);
     uint8_t *notes = mem_alloc((size_t)about.st_size + 1);
@@ -240,19 +291,16 @@ static void undo_file(const char *notes_path, unsigned kept)
     CHECK(unlink(notes_path) == 0);
 }
 
+/* A newer file with the same name stays. */
+static void undo_deletion(const char *deleted, const char *path, unsigned kept)
+{
+    (void)kept;
+    CHECK((access(path, F_OK) == 0 ? unlink(deleted) : rename(deleted, path)) == 0);
+}
+
 void power_loss_vfs_discard(const char *dir, unsigned kept)
 {
-    DIR *open_dir = opendir(dir);
-    const struct dirent *entry;
-    while (open_dir != NULL && (entry = readdir(open_dir)) != NULL) {
-        char path[NAME_SIZE * 2];
-        size_t len = strlen(entry->d_name);
-        (void)snprintf(path, sizeof path, "%s/%s", dir, entry->d_name);
-        if (len > strlen(NOTES) && strcmp(entry->d_name + len - strlen(NOTES), NOTES) == 0)
-            undo_file(path, kept);
-        else if (len > 4 && strcmp(entry->d_name + len - 4, "-shm") == 0)
-            (void)unlink(path); /* SQLite's shared memory file does not survive a power failure. */
-    }
-    if (open_dir != NULL)
-        (void)closedir(open_dir);
+    for_each_suffix(dir, DELETED, kept, undo_deletion);
+    for_each_suffix(dir, NOTES, kept, undo_file);
+    for_each_suffix(dir, "-shm", kept, remove_file); /* SQLite's shared memory does not survive a power failure. */
 }

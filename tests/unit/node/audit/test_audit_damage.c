@@ -393,6 +393,16 @@ Test(audit_damage, a_replacement_that_a_crash_has_interrupted_is_completed_or_di
     audit_world_free(world);
 }
 
+Test(audit_damage, a_journal_that_has_reappeared_beside_a_closed_segment_does_not_block_it)
+{
+    struct audit_world *world = create_verified_world();
+    run_shell(&world->nodes[0], "echo journal > " SECOND "-journal");
+    struct audit_node *node = start_node(world, 0, AUDIT_NO_SCRUB);
+    expect_eq(query_all(node, NULL), LAPSE_OK);
+    run_shell(node, "! ls | grep -q -e journal -e bad");
+    audit_world_free(world);
+}
+
 /* Makes file permissions apply to this thread and its new threads, even if they run as root. */
 static void enforce_permissions(void)
 {

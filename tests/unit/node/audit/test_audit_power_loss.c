@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "node/audit/db/audit_segment.h"
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/node/audit/power_loss_vfs.h"
 #include "tests/unit/unit.h"
@@ -98,4 +99,21 @@ Test(audit_power_loss, a_power_failure_at_any_moment_loses_nothing_that_was_dura
 Test(audit_power_loss, a_kill_at_any_moment_loses_nothing_that_was_durable)
 {
     expect_nothing_lost(false);
+}
+
+Test(audit_power_loss, a_segment_is_readable_if_the_power_fails_just_after_it_was_closed)
+{
+    struct audit_world *world = audit_world_new();
+    struct audit_segment segment;
+    struct lapse_error error;
+    char path[96];
+    (void)snprintf(path, sizeof path, "%s/segment.db", world->dir);
+    power_loss_vfs_enable();
+    expect(lapse_is_ok(audit_segment_open(path, 1, SQLITE_FILE_WRITE, NULL, &segment, &error)), "%s", error.message);
+    expect(lapse_is_ok(audit_segment_fix(&segment, &error)), "%s", error.message);
+    audit_segment_close(&segment);
+    power_loss_vfs_discard(world->dir, 0);
+    expect(lapse_is_ok(audit_segment_open(path, 1, SQLITE_FILE_FIXED, NULL, &segment, &error)), "%s", error.message);
+    audit_segment_close(&segment);
+    audit_world_free(world);
 }
