@@ -61,6 +61,17 @@ class AuditBackup(unittest.TestCase):
         self.assertTrue(all(node.metric(METRIC) > 0 for node in cluster.nodes))
         self.assertEqual([node.metric("lapse_last_backup_timestamp_seconds") for node in cluster.nodes], [0, 0, 0])
 
+    def test_a_full_file_replaces_the_latest_records_only_if_it_has_all_of_them(self):
+        """The suite `power` interrupts such runs."""
+        cluster, archive = self.start(nodes=1)
+        for _ in range(4):
+            grant = cluster.request_active()
+        back_up(cluster)
+        cluster.request_active()
+        back_up(cluster, "--records", 2)
+        self.assertIn(grant.id, cluster.output("auditor", "audit", "query", "--export", min(archive.glob("0*.gz"))))
+        back_up(cluster, "--confirm")
+
     def test_a_damaged_or_incomplete_backup_is_not_confirmed(self):
         cluster, archive = self.start(nodes=1)
         for _ in range(8):
