@@ -100,7 +100,7 @@ static lapse_result begin_audit(const char *data_dir, const struct store *store,
 {
     struct audit_db *db = NULL;
     lapse_result result = audit_db_open(data_dir, AUDIT_DB_WRITE, LIMIT_AUDIT_SEGMENT, &db, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result) && db->catalog.oldest <= store_revision(store)) /* This step may be repeated. */
         result = audit_db_forget(db, store_revision(store) + 1, store_chain_head(store), error);
     audit_db_close(db);
     return result;
@@ -212,7 +212,7 @@ static lapse_result install_backup(const struct restore_plan *plan, struct lapse
     lapse_result result = open_backup(plan->from, &from, &name, error);
     if (lapse_is_ok(result))
         result = bootstrap_directory(plan->data_dir, &disk, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result) || (result.code == LAPSE_ALREADY_EXISTS && epoch_is_unfinished(disk)))
         result = epoch_install(disk, plan->id, from, name, error);
     if (disk != NULL)
         disk->ops->destroy(disk);

@@ -31,8 +31,11 @@ struct new_epoch {
     const char *reason; /* The reason that is recorded when the grants are revoked. */
 };
 
-/* Installs the backup `name` from the disk `from` in an empty data directory. Returns FAILED_PRECONDITION if the
- * directory already contains a log, or if the backup's feature level is no longer supported. */
+/* Returns whether the data directory is between epoch_install and the end of epoch_begin, or inside either. */
+bool epoch_is_unfinished(struct disk *disk);
+/* Installs the backup `name` from the disk `from` in an empty data directory. It can be retried after a failure or a
+ * crash, until epoch_begin has appended an entry. Returns FAILED_PRECONDITION if the directory contains any other log,
+ * or if the backup's feature level is no longer supported. */
 lapse_result epoch_install(struct disk *disk, uint64_t node_id, struct disk *from, const char *name,
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Loads the node's state and keeps its log open until epoch_base_close. It fails like log_open, and also if an entry

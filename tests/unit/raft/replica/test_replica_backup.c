@@ -1,7 +1,9 @@
-/* Tests that a backup captures the state at one moment despite concurrent writes, and does not disturb them. */
+/* Tests that a backup captures the state at one moment despite concurrent writes, and does not disturb them.
+ * Also tests restores that a power failure interrupts. */
 
 #include "base/check.h"
 #include "raft/log/backup_file.h"
+#include "raft/replica/new_epoch.h"
 #include "tests/sim/virtual_disk.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
@@ -147,5 +149,92 @@ Test(replica_backup, a_follower_installs_the_snapshot_of_the_leader_once_its_bac
     expect_eq(fixture_status(behind).snapshots_installed, 1);
     expect(taken->whole);
     end_backup(taken);
+    fixture_free(fixture);
+}
+
+/* --- Restoring ---------------------------------------------------------------------------------------------------- */
+
+static struct taken *take_backup(struct fixture *fixture, uint32_t first_principal)
+{
+    fixture_fill(fixture_leader(fixture), 3, first_principal);
+    struct taken *taken = begin_backup(fixture_leader(fixture), true);
+    fixture_run(fixture, 50);
+    replica_backup_end(taken->node->replica, &taken->backup);
+    return taken;
+}
+
+/* Performs the steps of `lapsed recover`, and gets the revision from which the epoch starts. */
+static lapse_result recover(struct disk *disk, uint64_t *revision, struct lapse_error *error)
+{
+    char cluster[CLUSTER_ID_SIZE];
+    struct epoch_base base = {0};
+    const struct new_epoch plan = {.address = "127.0.0.1:7401", .wall_ms = FIXTURE_WALL_MS, .reason = "restored"};
+    lapse_result result = epoch_base_open(disk, &base, error);
+    if (lapse_is_ok(result)) {
+        *revision = store_revision(base.store);
+        result = epoch_begin(&base, &plan, cluster, error);
+    }
+    epoch_base_close(&base);
+    return result;
+}
+
+/* Performs the steps of `lapsed restore`. */
+static lapse_result restore(struct disk *disk, const struct taken *taken, uint64_t *revision, struct lapse_error *error)
+{
+    const lapse_result result = epoch_install(disk, 1, taken->disk, "a.backup", error);
+    return lapse_is_ok(result) ? recover(disk, revision, error) : result;
+}
+
+Test(replica_backup, G10_an_interrupted_restore_can_be_repeated_or_names_a_step_that_works)
+{
+    struct fixture *fixture = small_log();
+    struct taken *taken = take_backup(fixture, 1);
+    struct prng prng = {1};
+    struct lapse_error error;
+    uint64_t revision = 0;
+    bool is_complete = false;
+    for (uint64_t round = 0; !is_complete; round++) {
+        struct disk *disk = virtual_disk_new();
+        virtual_disk_stop_at(disk, 1 + round / 4); /* Each crash has several outcomes. */
+        is_complete = lapse_is_ok(restore(disk, taken, &revision, &error));
+        virtual_disk_crash(disk, &prng);
+        virtual_disk_heal(disk);
+        if (virtual_disk_size(disk, "identity") != UINT64_MAX && !epoch_is_unfinished(disk)) {
+            expect(lapse_is_ok(log_verify(disk, &error)), "%s", error.message);
+        } else if (lapse_is_ok(restore(disk, taken, &revision, &error))) {
+            expect_eq(revision, taken->backup.revision);
+        } else {
+            expect_not_null(strstr(error.message, "lapsed recover --yes"), "%s", error.message);
+            expect(lapse_is_ok(recover(disk, &revision, &error)), "%s", error.message);
+            expect(revision >= taken->backup.revision);
+        }
+        virtual_disk_free(disk);
+    }
+    end_backup(taken);
+    fixture_free(fixture);
+}
+
+Test(replica_backup, a_restore_continues_no_interrupted_command_with_other_data)
+{
+    struct fixture *fixture = small_log();
+    struct taken *older = take_backup(fixture, 1), *newer = take_backup(fixture, 10);
+    struct disk *disk = virtual_disk_new();
+    struct fixture_node *survivor = fixture_follower(fixture);
+    struct epoch_base base = {0};
+    struct lapse_error error;
+    expect(lapse_is_ok(epoch_install(disk, 1, older->disk, "a.backup", &error)));
+    expect_eq(epoch_install(disk, 1, newer->disk, "a.backup", &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(epoch_install(disk, 2, older->disk, "a.backup", &error).code, LAPSE_FAILED_PRECONDITION);
+    expect(lapse_is_ok(epoch_install(disk, 1, older->disk, "a.backup", &error)));
+    virtual_disk_free(disk);
+
+    disk = virtual_disk_clone(survivor->disk);
+    expect(lapse_is_ok(epoch_base_open(disk, &base, &error)));
+    expect(lapse_is_ok(log_rename_cluster(base.log, CLUSTER_ID_UNFINISHED, &error))); /* A recovery starts. */
+    epoch_base_close(&base);
+    expect_eq(epoch_install(disk, survivor->id, older->disk, "a.backup", &error).code, LAPSE_FAILED_PRECONDITION);
+    virtual_disk_free(disk);
+    end_backup(older);
+    end_backup(newer);
     fixture_free(fixture);
 }
