@@ -147,7 +147,7 @@ static const struct cli_flag open_flags[] = {
         .name = "accept-missing-changes",
         .kind = CLI_SWITCH,
         .help = "open the cluster although the exports contain changes that cannot be reapplied automatically, such "
-                "as a new deny rule",
+                "as a new deny rule, or although no archive leads to the restored state",
     },
     KEYS_FLAG,
     PASSPHRASE_FLAG,

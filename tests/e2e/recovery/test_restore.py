@@ -7,8 +7,10 @@ import shlex
 import shutil
 import unittest
 
+import pytest
+
 from tests.support import documents
-from tests.support.harness import LAPSED, Cluster, eventually, grpc, messages, principal, run, spiffe_id
+from tests.support.harness import LAPSED, LARGE_WRITES, Cluster, eventually, grpc, messages, principal, run, spiffe_id
 
 
 class Restore(unittest.TestCase):
@@ -171,6 +173,40 @@ class Restore(unittest.TestCase):
             evidence = cluster.lapse("auditor", "evidence", grant.id, code=None)
             self.assertIn("the cluster was recovered from one node", evidence.stdout + evidence.stderr)
 
+    def test_G10_lock_is_reapplied_although_the_survivor_has_an_uncommitted_entry(self):
+        with Cluster() as cluster:
+            survivor, others, audit = cluster.leader(), cluster.followers(), cluster.dir / "audit-backup"
+            cluster.request_active(survivor)
+            for node in others:
+                node.pause()
+            lock = messages("governance").LockRequest(lock=dict(kind="LOCK_SUBJECT", target="user:leaver", reason="x"))
+            call = cluster.stub("operator", "Locks", survivor).Lock.future(lock)
+            is_stored = lambda: any(b"user:leaver" in file.read_bytes() for file in survivor.dir.glob("*.segment"))
+            eventually("the leader has stored the entry", is_stored)
+            call.cancel()
+            for node in others:
+                node.process.kill()  # Node.kill would first let it continue, and receive the entry.
+            for node in cluster.nodes:
+                node.kill()
+            cluster.nodes = [node.start() for node in others]
+            cluster.wait_ready()
+            cluster.lapse("operator", "lock", "subject", principal("dev2"), "--reason", "laptop stolen")
+            self.assertNotIn("user:leaver", cluster.output("operator", "locks"))
+            cluster.lapse("operator", "audit", "backup", audit)
+            for node in others:
+                node.kill()
+            run(LAPSED, "recover", "--data-dir", survivor.dir, "--yes")
+            self.alone(cluster, survivor.start())
+            cluster.renew("operator", survivor)
+            cluster.wait_ready()
+            self.assertIn("user:leaver", cluster.output("operator", "locks"))
+            opening = cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--export", audit)
+            self.assertNotIn("obtain access again", opening.stderr)
+            with self.assertRaisesRegex(grpc.RpcError, "locked"):
+                terms = dict(resource="db/x", actions=["read"], justification="x", duration_ms=60000)
+                cluster.grants("dev2", "Request", subject=principal("dev2"), **terms)
+            cluster.request_active()
+
 
 class AuditBackup(unittest.TestCase):
     """The user dev2 is locked after the backup of the state, so only the audit backup contains the lock."""
@@ -178,7 +214,7 @@ class AuditBackup(unittest.TestCase):
     WARNING = "can obtain access again"
 
     def setUp(self):
-        self.cluster = self.enterContext(Cluster(nodes=1, recovery_key=True))
+        self.cluster = self.enterContext(Cluster(nodes=1, recovery_key=True, settings=LARGE_WRITES))
         self.backup, self.audit = self.cluster.dir / "lapse.backup", self.cluster.dir / "audit-backup"
         self.signed = "--recovery-key", self.cluster.pki.dir / "recovery.key"
         self.lapse("cluster", "backup", self.backup)
@@ -205,6 +241,13 @@ class AuditBackup(unittest.TestCase):
         node.start()
         self.cluster.wait_ready()
         return steps
+
+    def recover(self):
+        (node,) = self.cluster.nodes
+        node.kill()
+        run(LAPSED, "recover", "--data-dir", node.dir, "--yes")
+        node.start()
+        self.cluster.wait_ready()
 
     def open(self, *flags, code=0):
         return self.lapse("cluster", "open", "--old-nodes-stopped", *flags, code=code)
@@ -409,6 +452,81 @@ class AuditBackup(unittest.TestCase):
         self.backup = newer
         self.restore()
         self.assert_rejected("locked: subject:user:dev1", "--export", self.audit)
+
+    def assert_second_recovery_keeps_the_lock(self):
+        self.restore()
+        for i in range(4):
+            self.lock_resource(i)
+        self.recover()
+        self.open("--export", self.audit, *self.signed)
+        self.assert_locked_users("dev2")
+
+    def test_G10_recovery_of_a_closed_cluster_keeps_the_lock_of_a_shorter_archive(self):
+        self.assert_second_recovery_keeps_the_lock()
+
+    def test_G10_recovery_of_a_closed_cluster_keeps_the_lock_of_a_longer_archive(self):
+        self.add_records(30)
+        self.back_up_audit_log()
+        self.assert_second_recovery_keeps_the_lock()
+
+    def test_recovery_does_not_reapply_a_lock_that_was_lifted_after_the_last_opening(self):
+        self.restore()
+        self.recover()
+        self.open("--export", self.audit, *self.signed)
+        self.lapse("unlock", f"subject:{principal('dev2')}")
+        self.lock_and_back_up("dev1")
+        self.recover()
+        self.assertNotIn("warning", self.open("--export", self.audit, *self.signed))
+        self.assert_locked_users("dev1")
+
+    @pytest.mark.long
+    def test_lock_is_reported_if_a_closed_cluster_has_more_records_than_are_compared(self):
+        self.lapse("unlock", f"subject:{principal('dev2')}")
+        request = messages("grants").RequestRequest(
+            subject=principal("dev1"), resource="db/x", actions=["read"], justification="x", duration_ms=600_000
+        )
+        stub = self.cluster.stub("dev1", "Grants")
+        for _ in range(340):  # The restore records the end of each of these 17,000 grants.
+            for call in [stub.Request.future(request) for _ in range(50)]:
+                call.result()
+        self.back_up_state()
+        self.lock_and_back_up("dev2")
+        self.restore()
+        eventually("the grants have ended", lambda: self.cluster.call("operator", "Cluster", "Status").live_grants == 0)
+        self.recover()
+        self.assert_rejected("locked: subject:user:dev2", "--export", self.audit)
+
+    def test_longer_archive_is_searched_completely_if_a_closed_cluster_has_no_archive(self):
+        self.lapse("offboard", "user:leaver", "--reason", "test", "--yes")
+        self.add_records(30)
+        self.back_up_audit_log()
+        self.restore()
+        self.lapse("offboard", "user:leaver", "--reason", "repeated", "--yes", "--until", "committed")
+        self.back_up_state()
+        self.restore()
+        output = self.open("--export", self.audit, *self.signed, code=10)
+        self.assertIn("locked: subject:user:dev2", output)
+        self.assertNotRegex(output, "omit --export|user:leaver")
+        self.lapse("lock", "subject", principal("dev2"), "--reason", "repeated", "--until", "committed")
+        self.assert_rejected("no archive leads to the restored state", "--export", self.audit)
+        self.open("--export", self.audit, "--accept-missing-changes", *self.signed)
+        self.assert_locked_users("dev2")
+
+    def test_backup_that_is_newer_than_the_archive_needs_neither_its_old_files_nor_a_flag(self):
+        self.add_records(20)
+        self.back_up_audit_log("--records", 4)
+        self.lapse("unlock", f"subject:{principal('dev2')}")
+        self.back_up_state()
+        self.restore()
+        min(self.audit.glob("epoch-1/0*.gz")).write_bytes(b"damaged")
+        self.assertIn(self.WARNING, self.open("--export", self.audit, *self.signed))
+        self.assert_locked_users()
+
+    def test_archive_of_another_cluster_is_rejected_despite_the_flag(self):
+        with Cluster(nodes=1) as other:
+            other.lapse("operator", "audit", "backup", self.cluster.dir / "other")
+        self.restore()
+        self.assert_rejected("another cluster", "--export", self.cluster.dir / "other", "--accept-missing-changes")
 
     def test_export_without_signatures_is_rejected_if_keys_are_given(self):
         export, keys = self.cluster.dir / "unsigned.jsonl", ("--keys", self.audit / "epoch-1/keys")

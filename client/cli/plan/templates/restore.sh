@@ -145,7 +145,7 @@ print_review() {
   preview=$(lapse cluster open --unsigned "${exports[@]}" "${at_seed[@]}" 2>&1) || true
   grep -v 'nothing was changed' <<<"$preview"
   grep -q 'nothing was changed' <<<"$preview" ||
-    warnings+=("The cluster cannot be opened with the records in restore/audit. To do without them, delete that directory.")
+    warnings+=("The cluster cannot be opened with the records in restore/audit. Replace the files that the error names with copies.")
   unstopped=$(unstopped_hosts | xargs)
   [ -z "$unstopped" ] || warnings+=("No node was stopped on $unstopped. Power off those machines.")
   [ ${#warnings[@]} = 0 ] || printf 'WARNING: %s\n' "${warnings[@]}"
