@@ -35,6 +35,7 @@ suite seeds      --all   'build'       'The simulations of the guarantees with n
 suite libfuzzer  --all   'tools'       'Every fuzz target under libFuzzer' tests/fuzz/libfuzzer.sh
 suite enumerations --all 'root build'  'Every method, field or combination of which --full tests a sample'
 suite linearizability --all 'root build' 'Porcupine on the histories of gRPC clients and agents under faults' tests/linearizability/run.sh
+suite power      --all   'root build'  'Power cuts of real nodes and commands on ext4, XFS and btrfs' tests/power/run.sh
 suite libraft    --all   'tools'       'The simulators with assertions and sanitizers in libraft' tests/analysis/libraft.sh
 suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh
 suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py
