@@ -12,7 +12,7 @@ SIDE_FILES = "backup", "clock", "homes.latest", "lost-points", "refusals"
 # The frame of a vote (raft/log/log_frame.h): its header and sequence number, an optional term and an optional node ID.
 VOTE = re.compile(rb"\xf6\xfc\xfd\xfe.{12}\x09.{8}(?:\x12.(?:\x09(.{8}))?(?:\x11(.{8}))?)?", re.S)
 # A power cut is no damage, so no node may log these messages.
-DAMAGE = re.compile(".*(damaged|failed verification|different audit|cannot verify or repair).*")
+DAMAGE = re.compile("(damaged|failed verification|different audit|cannot verify or repair).*")
 
 
 def has_data(directory):
@@ -129,6 +129,10 @@ def check_agent(cluster, grants):
             eventually(f"the agent returns {verdicts}", lambda: cluster.agent.verdict(**query) in verdicts)
 
 
+def assert_no_damage(node):
+    assert not (damage := DAMAGE.search(node.log())), f"node {node.id} has logged: {damage[0]}"
+
+
 def parse_records(export):
     return [json.loads(line)["record"] for line in export.splitlines() if line.startswith('{"record"')]
 
@@ -137,12 +141,12 @@ def check_audit_log(cluster, node, written, moment, revision):
     """The node's log must verify and reach `revision`. It may lack only the records of a confirmed backup."""
 
     def export():
-        assert not (damage := DAMAGE.search(node.log())), f"node {node.id} has logged: {damage[0]}"
+        assert_no_damage(node)
         done = cluster.lapse("operator", "audit", "export", "--endpoints", node.endpoint, "--timeout=20s", code=None)
         return done.returncode == 0 and done.stdout  # A node refuses an export while it fetches records.
 
     text = eventually(f"node {node.id} exports its audit log", export)
-    assert not (damage := DAMAGE.search(node.log())), f"node {node.id} has logged: {damage[0]}"
+    assert_no_damage(node)
     keys = [f"--keys={path}" for disk in cluster.disks for path in disk.data.glob("audit.pub")]
     (cluster.dir / "export.jsonl").write_text(text)
     cluster.lapse("operator", "audit", "verify", cluster.dir / "export.jsonl", *keys)
