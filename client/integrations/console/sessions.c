@@ -147,11 +147,10 @@ static void replace_session(struct console_session *before, const struct console
 void session_complete_login(struct console_session *session)
 {
     char id[ENTRY_SECRET_SIZE], fresh[ENTRY_SECRET_SIZE];
-    struct console_session *other, *next;
+    struct console_session *other;
     memcpy(id, session->id, sizeof id);
     entry_generate_secret(fresh);
-    for (other = TAILQ_FIRST(&session->sessions->all); other != NULL; other = next) {
-        next = TAILQ_NEXT(other, entry);
+    TAILQ_FOREACH (other, &session->sessions->all, entry) {
         if (!session_has_id(other, id))
             continue;
         if (other != session && other->user != NULL)
@@ -175,8 +174,10 @@ void session_read_times(struct console_session *session)
 
 /* --- Workers ------------------------------------------------------------------------------------------------------ */
 
-void session_task_free(struct session_task *task)
+static void free_task(struct session_task *task)
 {
+    if (task->exchange != NULL)
+        exchange_resume(task->exchange);
     free(task->code);
     free(task);
 }
@@ -184,27 +185,40 @@ void session_task_free(struct session_task *task)
 bool session_submit(struct console_session *session, void (*run)(struct worker_job *job),
                     struct console_exchange *exchange, const char *code)
 {
+    CHECK(!session->busy);
     struct session_task *task = mem_calloc(1, sizeof *task);
     *task = (struct session_task){{.run = run}, session, exchange, code == NULL ? NULL : mem_strdup(code)};
     /* A session has no subject until its login is complete. Logins thus have one share, and cannot delay renewals. */
     task->job.owner = fair_queue_owner(slice_str(session->subject));
     if (exchange != NULL)
         exchange_wait(exchange);
-    bool taken = worker_pool_submit(session->sessions->pool, &task->job);
-    if (!taken)
-        session_task_free(task);
-    if (!taken && exchange != NULL) {
+    session->busy = worker_pool_submit(session->sessions->pool, &task->job);
+    if (!session->busy && exchange != NULL)
         exchange_fail(exchange, LAPSE_UNAVAILABLE, "too many logins are in progress; retry later");
-        exchange_resume(exchange);
-    }
-    return taken;
+    if (!session->busy)
+        free_task(task);
+    return session->busy;
+}
+
+void session_task_finish(struct session_task *task)
+{
+    struct console_session *session = task->session;
+    session->busy = false;
+    if (session->over)
+        session_retire(session);
+    sessions_unlock(session->sessions);
+    free_task(task);
 }
 
 static void run_end(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
+    struct console_sessions *sessions = task->session->sessions;
+    sessions_lock(sessions);
+    TAILQ_REMOVE(&sessions->all, task->session, entry);
+    sessions_unlock(sessions);
     session_free(task->session);
-    session_task_free(task);
+    free_task(task);
 }
 
 static bool is_in_use(const struct console_session *session)
@@ -212,16 +226,12 @@ static bool is_in_use(const struct console_session *session)
     return session->busy || atomic_load(&session->logout) == LOGOUT_RUNNING;
 }
 
-/* If the workers' queue is full, the session stays in the table, and sessions_maintain retries. */
+/* If the workers' queue is full, sessions_maintain retries. */
 void session_retire(struct console_session *session)
 {
-    struct console_sessions *sessions = session->sessions;
     session->over = true;
-    if (is_in_use(session))
-        return;
-    TAILQ_REMOVE(&sessions->all, session, entry);
-    if (!session_submit(session, run_end, NULL, NULL))
-        TAILQ_INSERT_HEAD(&sessions->all, session, entry);
+    if (!is_in_use(session))
+        (void)session_submit(session, run_end, NULL, NULL);
 }
 
 /* --- Renewal and expiry ------------------------------------------------------------------------------------------- */
@@ -230,19 +240,16 @@ static void run_renew(struct worker_job *job)
 {
     struct session_task *task = CONTAINER_OF(job, struct session_task, job);
     struct console_session *session = task->session;
-    struct console_sessions *sessions = session->sessions;
     lapse_result saved = login_keep(session->directory, NULL);
-    sessions_lock(sessions);
-    session->busy = false;
+    sessions_lock(session->sessions);
     session->attempted_s = clock_wall_ms() / 1000;
     session_read_times(session);
-    if (saved.code == LAPSE_UNAUTHENTICATED || session->over)
+    if (saved.code == LAPSE_UNAUTHENTICATED)
         session_retire(session);
     else if (session->renew_s <=
              clock_wall_ms() / 1000) /* The renewal failed, for example because the issuer does not respond. */
         session->renew_s = clock_wall_ms() / 1000 + RENEW_RETRY_S;
-    sessions_unlock(sessions);
-    session_task_free(task);
+    session_task_finish(task);
 }
 
 static bool is_expired(const struct console_session *session)
@@ -263,17 +270,15 @@ static bool is_renewal_due(const struct console_session *session)
 
 void sessions_maintain(struct console_sessions *sessions)
 {
-    struct console_session *session, *next;
+    struct console_session *session;
     sessions_lock(sessions);
-    for (session = TAILQ_FIRST(&sessions->all); session != NULL; session = next) {
-        next = TAILQ_NEXT(session, entry);
+    TAILQ_FOREACH (session, &sessions->all, entry) {
         if (is_in_use(session)) {
             continue;
         } else if (session->over || is_expired(session) || atomic_load(&session->logout) == LOGOUT_DONE) {
             session_retire(session);
         } else if (session->user != NULL && session->replaced_s == 0 && is_renewal_due(session)) {
-            session->busy = true;
-            session->busy = session_submit(session, run_renew, NULL, NULL);
+            (void)session_submit(session, run_renew, NULL, NULL);
         } else if (logout_is_due(session)) {
             logout_start(session, NULL);
         }

@@ -5,8 +5,11 @@
  * All tabs of a browser share one cookie. Each tab that logs in has its own session. When the issuer responds, that
  * session replaces the browser's earlier one.
  *
- * Workers run the slow operations: calls to the login port and the issuer, and the cancellation of a user's calls. A
- * session stays in the table while a worker uses it, and until the cluster has responded to its logout. */
+ * Workers run the slow operations: calls to the login port and the issuer, and the cancellation of a user's calls.
+ *
+ * A session's lifetime has one rule: a pointer to it is valid while its thread holds `gate`, or runs the session's task
+ * or logout. No function that is called with `gate` held removes or frees a session. Only the session's last task does,
+ * and it must acquire `gate` first. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_CONSOLE_SESSIONS_H
 #define LAPSE_CLIENT_INTEGRATIONS_CONSOLE_SESSIONS_H
 
@@ -35,7 +38,7 @@ struct console_session {
     int64_t replaced_s;                /* Unix time at which the same user logged in again in this browser, or 0. */
     int64_t logout_ms;                 /* CLOCK_BOOTTIME at which the last attempt to log out started. */
     bool may_have_password;            /* The browser has requested a database password with this login. */
-    bool busy;                         /* A worker thread is using the session. */
+    bool busy;                         /* The session has a task. Only sessions.c writes this member. */
     bool over;                         /* The session must be terminated. */
     _Atomic(enum logout_state) logout; /* A thread of liblapse writes this member without holding `gate`. */
 };
@@ -85,12 +88,14 @@ struct console_session *session_find_attempt(struct console_sessions *sessions, 
 /* Completes a login. The session replaces the browser's earlier session, and gets a new cookie, which the browser's
  * other unfinished logins share. */
 void session_complete_login(struct console_session *session);
-/* Submits a task to a worker. `exchange` (may be NULL) is suspended until the task responds. If the workers' queue is
- * full, it gets an error and the function returns false. `code` (may be NULL) is copied. `run` must free the task. */
+/* Submits a task for a session that has none. `exchange` (may be NULL) is suspended until the task finishes. If the
+ * workers' queue is full, it gets an error and the function returns false. `code` (may be NULL) is copied. `run` must
+ * call session_task_finish. */
 bool session_submit(struct console_session *session, void (*run)(struct worker_job *job),
                     struct console_exchange *exchange, const char *code);
-void session_task_free(struct session_task *task);
-/* Removes the session from the table, and submits its termination to a worker. */
+/* Unlocks `gate`, resumes the task's exchange, and frees the task. The caller must not use the session afterwards. */
+void session_task_finish(struct session_task *task);
+/* Hides the session from all lookups. A worker frees it after its task and its logout have finished. */
 void session_retire(struct console_session *session);
 
 #endif

@@ -49,7 +49,6 @@ static void finish_login_step(struct session_task *task, json_t *body, const str
 {
     struct console_session *session = task->session;
     struct console_exchange *exchange = task->exchange;
-    session->busy = false;
     if (body != NULL) {
         char *text = json_dumps(body, JSON_COMPACT);
         exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
@@ -59,12 +58,9 @@ static void finish_login_step(struct session_task *task, json_t *body, const str
         json_decref(body);
     } else {
         exchange_fail(exchange, error->code, error->message);
-    }
-    if (body == NULL || session->over)
         session_retire(session);
-    sessions_unlock(session->sessions);
-    exchange_resume(exchange);
-    session_task_free(task);
+    }
+    session_task_finish(task);
 }
 
 static void run_open(struct worker_job *job)
@@ -131,11 +127,8 @@ void sso_serve_login(struct sso *sso, struct console_exchange *exchange)
         return;
     }
     struct console_session *session = session_new(&sso->sessions, id);
-    session->busy = true;
-    if (!session_submit(session, run_open, exchange, NULL)) {
-        session->busy = false;
+    if (!session_submit(session, run_open, exchange, NULL))
         session_retire(session);
-    }
 }
 
 static lapse_result complete_login(const struct session_task *task, struct user_client **user, struct login_done *done,
@@ -187,8 +180,7 @@ void sso_serve_session(struct sso *sso, struct console_exchange *exchange, const
                       "this login attempt has expired or was not started in this browser; log in again");
         return;
     }
-    session->busy = true;
-    session->busy = session_submit(session, run_enter, exchange, code);
+    (void)session_submit(session, run_enter, exchange, code);
 }
 
 struct user_client *sso_find(struct sso *sso, const struct console_exchange *exchange)
