@@ -38,6 +38,12 @@ static bool has_cgroup(const struct local_session *session)
 
 /* --- Finding processes -------------------------------------------------------------------------------------------- */
 
+bool local_sessions_read_table(struct local_sessions *sessions)
+{
+    sessions->table_is_new = sessions->table_is_new || lapse_is_ok(process_table_read(&sessions->table, NULL));
+    return sessions->table_is_new;
+}
+
 static bool is_target(const struct local_session *session, const struct local_process *process)
 {
     for (uint32_t i = 0; i < session->n_targets; i++)
@@ -300,18 +306,11 @@ static bool find_service(struct local_session *session)
     return session->service.pid != 0;
 }
 
-/* A cached process table suffices to find a running service. The result that there is none is final, so it requires a
- * fresh table. */
+/* The table may be older than a service, because marking a cgroup adds its new processes. */
 bool local_session_has_services(struct local_session *session)
 {
-    struct lapse_error error;
-    struct local_sessions *sessions = session->owner;
-    if (!session_cgroup_is_logins(&session->record.cgroup))
-        return false;
-    if (sessions->table_is_new && find_service(session))
-        return true;
-    sessions->table_is_new = lapse_is_ok(process_table_read(&sessions->table, &error));
-    return !sessions->table_is_new || find_service(session);
+    return session_cgroup_is_logins(&session->record.cgroup) &&
+           (!local_sessions_read_table(session->owner) || find_service(session));
 }
 
 void local_session_leave(struct local_session *session, const char *failure)
@@ -322,12 +321,10 @@ void local_session_leave(struct local_session *session, const char *failure)
 
 void local_session_leave_running(struct local_session *session)
 {
-    struct lapse_error error;
     char failure[LIMIT_RECEIPT_REASON + 1];
-    struct process_table *table = &session->owner->table;
     bool has_services = local_session_has_services(session);
-    if (lapse_is_ok(process_table_read(table, &error)))
-        find_targets(session, table);
+    if (local_sessions_read_table(session->owner))
+        find_targets(session, &session->owner->table);
     if (session->unseen) {
         abandon_session(session);
     } else if (session->n_targets > 0 || has_services) {

@@ -131,6 +131,19 @@ struct local_process *process_table_find(const struct process_table *table, pid_
     return table->n == 0 ? NULL : bsearch(&key, table->rows, table->n, sizeof table->rows[0], compare_pids);
 }
 
+struct local_process *process_table_include(struct process_table *table, pid_t pid)
+{
+    struct local_process process, *found = process_table_find(table, pid);
+    if (found != NULL || !process_read(pid, &process))
+        return found;
+    ARRAY_GROW(table->rows, table->n, table->capacity);
+    size_t at = table->n++;
+    for (; at > 0 && table->rows[at - 1].pid > pid; at--)
+        table->rows[at] = table->rows[at - 1];
+    table->rows[at] = process;
+    return &table->rows[at];
+}
+
 void process_table_unmark(struct process_table *table)
 {
     for (size_t i = 0; i < table->n; i++)

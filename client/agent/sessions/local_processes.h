@@ -35,6 +35,8 @@ void process_table_free(struct process_table *table);
 /* Returns true if /proc hides other users' processes from this one (mount option hidepid). */
 bool process_table_is_partial(void);
 struct local_process *process_table_find(const struct process_table *table, pid_t pid);
+/* Like process_table_find, but adds a process that has started since the table was read, which moves other rows. */
+struct local_process *process_table_include(struct process_table *table, pid_t pid);
 /* Clears all marks. */
 void process_table_unmark(struct process_table *table);
 /* Marks all descendants of marked processes, and sets `carries`. A process that is older than its parent is not its

@@ -581,14 +581,11 @@ static void apply_moves(struct local_sessions *sessions)
 static void deliver_notices(struct local_sessions *sessions)
 {
     struct local_session *session;
-    struct lapse_error error;
-    bool read = false;
     TAILQ_FOREACH (session, &sessions->all, entry) {
         char *notice = atomic_exchange(&session->notice, NULL);
         if (notice == NULL)
             continue;
-        read = read || lapse_is_ok(process_table_read(&sessions->table, &error));
-        if (read) {
+        if (local_sessions_read_table(sessions)) {
             local_session_mark(session, &sessions->table);
             session_notify_terminals(&sessions->table, notice);
         }

@@ -172,6 +172,8 @@ lapse_result local_sessions_restore(struct local_sessions *sessions, struct slic
 
 /* --- Termination (local_ending.c) --------------------------------------------------------------------------------- */
 
+/* Reads the process table, unless the current step has read it. Returns false if /proc cannot be read. */
+bool local_sessions_read_table(struct local_sessions *sessions);
 /* Scans the processes of all ENDING sessions, then sends the signals that are due. */
 void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us);
 /* Reports a session that must not be terminated as an exposure, until its processes exit. */

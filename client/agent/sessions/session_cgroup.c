@@ -147,7 +147,7 @@ static void mark_below(const char *directory, struct process_table *table, int d
     int pid;
     FILE *file = open_file(directory, "cgroup.procs", "re");
     while (file != NULL && fscanf(file, "%d", &pid) == 1) {
-        struct local_process *process = process_table_find(table, pid);
+        struct local_process *process = process_table_include(table, pid);
         if (process != NULL)
             process->counted = true;
     }
