@@ -27,7 +27,7 @@ void session_cgroup_leave(const struct session_cgroup *cgroup, pid_t client);
 
 /* Returns true if the cgroup is known to be empty. */
 bool session_cgroup_is_empty(const struct session_cgroup *cgroup);
-/* Marks the processes in `table` that are in the cgroup. */
+/* Marks the processes that are in the cgroup, and adds them to `table` if they are newer than it. */
 void session_cgroup_mark(const struct session_cgroup *cgroup, struct process_table *table);
 /* Returns true if systemd-logind created the cgroup. */
 bool session_cgroup_is_logins(const struct session_cgroup *cgroup);

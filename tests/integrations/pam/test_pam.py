@@ -954,6 +954,32 @@ Defaults:sys pam_service=lapse-test-account
         with self.agent_of(*WITHOUT_CGROUPS), self.bystander():
             self.assertIn("left running, because it had no cgroup of its own", check("reaper"))
 
+    @with_bystander
+    def test_G8_the_process_table_is_not_read_for_each_leftover_session(self):
+        """The agent needs one read call for each row of the table, which has at least the sessions' processes."""
+
+        def count_reads():
+            io = pathlib.Path(f"/proc/{self.agent.process.pid}/io").read_text()
+            return int(io.partition("syscr:")[2].split()[0])
+
+        def count_left():
+            return sum(json.loads(path.read_text()).get("left", False) for path in self.agent.state.glob("*.json"))
+
+        sessions, word = 60, "left-many"
+        grant = self.grant(USER, "host/web1", "sudo")
+        self.addCleanup(self.kill_all, word)
+        job = f"(setsid bash -c 'exec -a {word} sleep 1000' >/dev/null 2>&1 &);"
+        for _ in range(sessions):
+            self.assertEqual(self.sudo("sh", "-c", job * 5)[0], 0)
+        eventually("all sessions are closed", lambda: count_left() >= sessions)
+        before = count_reads()
+        with self.assertRaises(grpc.RpcError):
+            self.revoke(grant)
+        reads, rows = count_reads() - before, len(list(pathlib.Path("/proc").glob("[0-9]*")))
+        self.assertLess(reads, rows * sessions // 3)
+        self.kill_all(word)
+        self.wait_resolved(grant)
+
     def test_when_the_users_systemd_has_started_processes_they_are_reported(self):
         """The client moves to a login cgroup, as pam_systemd would arrange. The user's services run in a sibling
         cgroup."""

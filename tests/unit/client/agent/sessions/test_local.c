@@ -113,6 +113,23 @@ Test(agent_local, a_handle_does_not_refer_to_another_process_with_the_same_pid)
     expect_not(process_open(&process, &handle));
 }
 
+Test(agent_local, a_process_that_is_newer_than_the_table_is_added_in_order)
+{
+    struct process_table table = {0};
+    expect(lapse_is_ok(process_table_read(&table, NULL)));
+    const size_t n = table.n;
+    const pid_t first = start_sleeper(), second = start_sleeper();
+    process_table_include(&table, second)->counted = true;
+    process_table_include(&table, first)->counted = true;
+    expect(is_marked(&table, first) && is_marked(&table, second) && process_table_include(&table, first)->counted);
+    expect(process_table_include(&table, 0) == NULL);
+    expect_eq(table.n, n + 2);
+    process_table_free(&table);
+    expect(kill(first, SIGKILL) == 0 && kill(second, SIGKILL) == 0);
+    while (wait(NULL) > 0) {
+    }
+}
+
 Test(agent_local, the_process_table_lists_children_and_dead_processes)
 {
     struct process_table table = {0};
