@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "base/check.h"
 #include "base/text.h"
 #include "client/integrations/mcp/limits.h"
 #include "client/point/config.h"
@@ -180,16 +181,12 @@ static bool key_resembles(struct slice key, struct slice name)
     }
 }
 
-/* Sets `*value` to the segment's argument, or to NULL if the call has none. */
-static lapse_result find_argument(json_t *arguments, const struct segment *segment, const json_t **value,
-                                  struct lapse_error *error)
+/* Fails if a server might take another argument for the segment's argument. */
+static lapse_result reject_similar_keys(json_t *arguments, const struct segment *segment, struct lapse_error *error)
 {
-    *value = NULL;
     for (void *at = json_object_iter(arguments); at != NULL; at = json_object_iter_next(arguments, at)) {
         const struct slice key = slice_of(json_object_iter_key(at), json_object_iter_key_len(at));
-        if (slice_equal(key, segment->text))
-            *value = json_object_iter_value(at);
-        else if (key_resembles(key, segment->text))
+        if (!slice_equal(key, segment->text) && key_resembles(key, segment->text))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                               "another argument's name could be mistaken for \"%.*s\"; spell the names exactly as in "
                               "the tool's schema",
@@ -225,7 +222,6 @@ static lapse_result append_suffix(struct mcp_target *target, const char *templat
     lapse_result result = lapse_ok();
     struct segment segment;
     while (lapse_is_ok(result) && segment_next(&template, &segment)) {
-        const json_t *value;
         if (!segment.is_argument) {
             if (!cstr_append(target->resource, sizeof target->resource, "/%.*s", (int)segment.text.len,
                              (const char *)segment.text.data))
@@ -233,7 +229,10 @@ static lapse_result append_suffix(struct mcp_target *target, const char *templat
                                     "the arguments are too long for a resource name; use shorter values");
             continue;
         }
-        result = find_argument(arguments, &segment, &value, error);
+        /* The keys can have megabytes, so they are not compared again for each element of an array. */
+        if (index == 0)
+            result = reject_similar_keys(arguments, &segment, error);
+        const json_t *value = json_object_getn(arguments, (const char *)segment.text.data, segment.text.len);
         if (segment.is_array) {
             *n_elements = json_array_size(value);
             value = json_array_get(value, index);
@@ -252,6 +251,17 @@ static bool has_parent_segment(struct slice text)
             (i + 3 == text.len || memchr("/\\", text.data[i + 3], 2) != NULL))
             return true;
     return false;
+}
+
+/* Returns the port that URL parsers omit for the scheme of `uri`, or NULL. These schemes also require a host. */
+static const char *default_port(const char *uri)
+{
+    static const char *const ports[][2] = {
+        {"http:", ":80"}, {"https:", ":443"}, {"ws:", ":80"}, {"wss:", ":443"}, {"ftp:", ":21"}};
+    for (size_t i = 0; i < ARRAY_LEN(ports); i++)
+        if (slice_starts_with(slice_str(uri), slice_str(ports[i][0])))
+            return ports[i][1];
+    return NULL;
 }
 
 /* Appends SCHEME/HOST/PATH, with "-" for a missing host. The query and fragment are ignored, so they cannot bypass a
@@ -274,22 +284,19 @@ static bool append_uri(struct mcp_target *target, struct slice uri)
     for (char *at = text; at < path; at++)
         *at = (char)tolower((unsigned char)*at);
     struct slice name = slice_of(host, (size_t)(path - host));
-    /* Some servers decode hosts, and some decode twice. */
-    if (slice_equal(name, slice_str("-")) || memchr(host, '%', name.len) != NULL || strcasestr(path, "%2f") != NULL ||
-        strstr(path, "%25") != NULL)
+    /* Some servers decode a path before they split it, and some decode it twice. */
+    if (strcasestr(path, "%2f") != NULL || strstr(path, "%25") != NULL)
         return false;
-    /* Servers normalize "https:wiki/a", "https://wiki:0443/a" and other spellings to "https://wiki/a", which would
-     * bypass a lock. */
-    if (strncmp(text, "http:", 5) == 0 || strncmp(text, "https:", 6) == 0) {
-        const uint8_t *colon = memrchr(host, ':', name.len);
-        const struct slice port =
-            colon == NULL ? slice_str("") : slice_of(colon, (size_t)(name.data + name.len - colon));
-        if (port.len == 1 || slice_equal(port, slice_str(text[4] == 's' ? ":443" : ":80")))
-            name.len -= port.len;
-        if ((name.len == 0 && *path != '\0') || strspn(host, NAME_LETTERS ":[]") < name.len ||
-            slice_starts_with(port, slice_str(":0")))
-            return false;
-    }
+    /* Servers normalize spellings such as "db://@wiki:/a", "https:wiki/a" and "https://wiki:0443/a", which would bypass
+     * a lock. */
+    const char *usual_port = default_port(text);
+    const uint8_t *colon = memrchr(host, ':', name.len);
+    const struct slice port = colon == NULL ? slice_str("") : slice_of(colon, (size_t)(name.data + name.len - colon));
+    if (port.len == 1 || (usual_port != NULL && slice_equal(port, slice_str(usual_port))))
+        name.len -= port.len;
+    if ((usual_port != NULL && name.len == 0 && *path != '\0') || strspn(host, NAME_LETTERS ":[]") < name.len ||
+        slice_equal(name, slice_str("-")) || slice_starts_with(port, slice_str(":0")))
+        return false;
     if (name.len == 0 || (strncmp(text, "file:", 5) == 0 && slice_equal(name, slice_str("localhost"))))
         name = slice_str("-");
     const struct slice rest = text_unescape(slice_str(path), decoded);
@@ -320,9 +327,9 @@ static lapse_result build_base_target(const struct mcp_mappings *mappings, const
     static const char *const actions[] = {[MCP_TOOL] = "call", [MCP_PROMPT] = "get", [MCP_RESOURCE] = "read"};
     (void)snprintf(target->resource, sizeof target->resource, "%s%s", server, folders[kind]);
     if (kind == MCP_RESOURCE && !append_uri(target, name))
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "the uri is missing or ambiguous; its path must not contain \".\", \"..\", \"//\", %%2F or %%25");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the uri is missing or ambiguous; its host must be a plain name without a user, and its path "
+                          "must not contain \".\", \"..\", \"//\", %%2F or %%25");
     if (kind != MCP_RESOURCE && (!is_name(name, TOOL_LETTERS) || !append_segment(target, name, true)))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,

@@ -1,6 +1,7 @@
 /* Tests the mapping from an MCP call to its resource. All spellings of a target must map to the same resource. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/check.h"
 #include "client/integrations/mcp/limits.h"
@@ -144,6 +145,16 @@ Test(mcp_mapping, all_spellings_of_a_uri_are_one_resource)
                                               {"{'uri':'https:///wiki/a'}"},
                                               {"{'uri':'https://x@wiki/a'}"},
                                               {"{'uri':'https://\\uff57iki/a'}"},
+                                              {"{'uri':'db://shop:/a'}", "@resources/db/shop/a"},
+                                              {"{'uri':'db://shop:80/a'}", "@resources/db/shop:80/a"},
+                                              {"{'uri':'db://[::1]:5432/a'}", "@resources/db/%5B::1%5D:5432/a"},
+                                              {"{'uri':'db://shop:05432/a'}"},
+                                              {"{'uri':'db://@shop/a'}"},
+                                              {"{'uri':'db://:@shop/a'}"},
+                                              {"{'uri':'db://-:/a'}"},
+                                              {"{'uri':'file://\\uff4cocalhost/etc/secret'}"},
+                                              {"{'uri':'ftp://wiki:21/a'}", "@resources/ftp/wiki/a"},
+                                              {"{'uri':'wss:wiki/a'}"},
                                               {"{'uri':'/etc/secret'}"},
                                               {"{'uri':':x'}"},
                                               {"{}"}};
@@ -195,6 +206,28 @@ Test(mcp_mapping, a_call_has_a_target_for_each_suffix_and_array_element)
                                               {COPY("'/a'")},
                                               {"{'name':'copy','arguments':{'sources':['/a']}}"}};
     expect_all(MCP_TOOL, false, examples, ARRAY_LEN(examples));
+}
+
+/* Returns the CPU time for mapping a call that has `n` sources, and a further argument with a very long name. */
+static clock_t time_long_name(uint32_t n)
+{
+    static char name[LIMIT_MCP_REQUEST_BYTES];
+    struct mcp_targets targets;
+    json_t *params = parse_json(COPY("[]")), *arguments = json_object_get(params, "arguments");
+    json_object_set_new(arguments, memset(name, '_', sizeof name - 1), json_null());
+    for (uint32_t i = 0; i < n; i++)
+        json_array_append_new(json_object_get(arguments, "sources"), json_sprintf("/%u", i));
+    const clock_t began = clock();
+    expect(lapse_is_ok(mcp_targets_of_call(&mappings, "mcp/s", MCP_TOOL, params, &targets, NULL)));
+    const clock_t used = clock() - began;
+    free(targets.items);
+    json_decref(params);
+    return used;
+}
+
+Test(mcp_mapping, G8_the_names_of_arguments_are_not_scanned_again_for_each_array_element)
+{
+    expect(time_long_name(LIMIT_MCP_TARGETS - 1) < 16 * time_long_name(1) + CLOCKS_PER_SEC / 10);
 }
 
 Test(mcp_mapping, G8_the_number_of_targets_is_limited)
