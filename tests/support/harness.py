@@ -31,6 +31,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("LAPSE_BUILD", ROOT / "build")).absolute()
 LAPSED = BUILD / "node" / "lapsed"
 LAPSE = BUILD / "client" / "lapse"
+# Starts the console, the PostgreSQL proxy and the MCP gateway, which the suite "threads" takes from another build.
+INTEGRATIONS_LAPSE = pathlib.Path(os.environ.get("LAPSE_INTEGRATIONS_BUILD", BUILD)).absolute() / "client" / "lapse"
 DOMAIN = "example.org"
 # The LD_PRELOAD value that simulates a wrong clock, or None if faketime is not installed. It preloads libc's malloc,
 # because lapsed's allocator reads the clock before faketime is initialised. Do not use the `faketime` command, which

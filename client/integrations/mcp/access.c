@@ -22,6 +22,8 @@
 /* Interval at which a call that waits for an approver polls the cluster. Guards receive no events about pending
  * requests. */
 #define APPROVAL_POLL_MS 500
+/* Limit of one charge, because a measured duration includes any time for which the gateway was frozen. */
+#define CHARGE_MAX_US 1000000
 
 /* --- Settings ----------------------------------------------------------------------------------------------------- */
 
@@ -96,6 +98,18 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
                       access->server, reason_text(decision.verdict), decision.verdict);
 }
 
+/* --- Shares of the loop's time ------------------------------------------------------------------------------------ */
+
+void mcp_access_charge(struct mcp_access *access, uint32_t owner, int64_t began_us)
+{
+    time_debts_charge(&access->debts, owner, began_us, min_i64(clock_boot_us() - began_us, CHARGE_MAX_US));
+}
+
+bool mcp_access_has_time(const struct mcp_access *access, uint32_t owner)
+{
+    return !time_debts_is_exhausted(&access->debts, owner, LIMIT_MCP_BURST_MS, clock_boot_us());
+}
+
 /* --- Uses --------------------------------------------------------------------------------------------------------- */
 
 static void end_used_up(struct worker_job *job)
@@ -118,7 +132,7 @@ static void uses_enter(struct mcp_authz *authz)
         uses = LIST_NEXT(uses, entry);
     if (uses == NULL) {
         uses = mem_alloc(sizeof *uses);
-        *uses = (struct mcp_uses){.job.run = end_used_up, .access = access};
+        *uses = (struct mcp_uses){.job = {.run = end_used_up, .owner = authz->job.owner}, .access = access};
         memcpy(uses->grant, authz->grant.id, sizeof uses->grant);
         LIST_INSERT_HEAD(&access->uses, uses, entry);
     }
@@ -542,8 +556,11 @@ static void on_wake(struct async_notify *wake)
     TAILQ_CONCAT(&ready, &access->ready, entry);
     pthread_mutex_unlock(&access->lock);
     for (struct mcp_authz *authz; (authz = TAILQ_FIRST(&ready)) != NULL;) {
+        const uint32_t owner = authz->job.owner;
+        const int64_t began_us = clock_boot_us();
         TAILQ_REMOVE(&ready, authz, entry);
         step_authz(authz);
+        mcp_access_charge(access, owner, began_us);
     }
 }
 
@@ -556,6 +573,7 @@ struct mcp_authz *mcp_authz_new(struct mcp_access *access, enum mcp_authz_purpos
     authz->access = access;
     authz->purpose = purpose;
     authz->agent = *agent;
+    authz->job.owner = fair_queue_owner(slice_str(agent->subject));
     authz->arg = arg;
     authz->began_us = clock_boot_us();
     authz->wait_until_ms = clock_boot_ms() + access->config.wait_ms;

@@ -63,6 +63,11 @@ void mcp_access_free(struct mcp_access *access);
 lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *agent,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Charges the loop's time since `began_us` (clock_boot_us) to `owner`, the fair_queue_owner of a subject. */
+void mcp_access_charge(struct mcp_access *access, uint32_t owner, int64_t began_us);
+/* Returns false while the AI agent has exceeded its share of the loop's time (base/time_debts.h). */
+bool mcp_access_has_time(const struct mcp_access *access, uint32_t owner);
+
 /* Members of `_meta` that are meant for approvers and are not forwarded to the server. */
 #define MCP_REASON_META "lapse/reason"
 #define MCP_TICKET_META "lapse/ticket"
@@ -127,7 +132,8 @@ struct mcp_retained {
     uint32_t n;
 };
 /* Records the outcome of a permitted call, and moves its sessions to `retained`. This replaces mcp_authz_close_sessions
- * and mcp_authz_free. A session is closed instead if a retained session loses access whenever it would. */
+ * and mcp_authz_free. A session is closed instead if a retained session loses access whenever it would. With the
+ * outcome CANCEL_REQUESTED, the call's record stays open until mcp_retained_close, and `advisory` must be static. */
 void mcp_retained_add(struct mcp_retained *retained, struct mcp_authz *authz, enum lapse_tool_call_outcome outcome,
                       const char *advisory);
 struct mcp_retained_status {
@@ -138,8 +144,9 @@ struct mcp_retained_status {
 struct mcp_retained_status mcp_retained_get_status(const struct mcp_retained *retained);
 /* Reports the sessions that have lost access as exposures, until mcp_retained_close. */
 void mcp_retained_expose(struct mcp_retained *retained, const char *reason);
-/* Closes all sessions. `failure` is NULL if all processes of the server are dead (see lapse_guard_session_result). */
-void mcp_retained_close(struct mcp_retained *retained, const char *failure);
+/* Closes all sessions, and records `outcome` for the calls whose records are open. `failure` is NULL if all processes
+ * of the server are dead (see lapse_guard_session_result). */
+void mcp_retained_close(struct mcp_retained *retained, enum lapse_tool_call_outcome outcome, const char *failure);
 
 /* Decides whether the AI agent has or may request any grant on this server. A permit holds no sessions. */
 struct mcp_authz *mcp_access_admit(struct mcp_access *access, const struct mcp_agent *agent,

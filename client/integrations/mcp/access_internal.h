@@ -17,6 +17,7 @@
 
 #include "base/async_notify.h"
 #include "base/hash_table.h"
+#include "base/time_debts.h"
 #include "client/integrations/mcp/access.h"
 #include "client/integrations/mcp/limits.h"
 #include "base/worker_pool.h"
@@ -128,7 +129,9 @@ struct mcp_authz {
     struct lapse_error refusal; /* Why the cluster refused a use of `refused_use_grant`, or an extension. */
     struct mcp_uses *uses;
     bool is_last_use;
-    bool is_exposed; /* mcp_retained_expose has reported the authorization's sessions. */
+    bool is_exposed;      /* mcp_retained_expose has reported the authorization's sessions. */
+    bool is_unfinished;   /* The authorization is retained, and its call has no outcome yet. */
+    const char *advisory; /* For the record of an unfinished call. */
     char reported_denials[MCP_AGENT_REPORTED_DENIALS]
                          [GRANT_ID_TEXT_SIZE]; /* The worker's copy of the AI agent's reported denials. */
     struct mcp_authz_response response;        /* `verdict` is NULL until there is a response. */
@@ -148,7 +151,7 @@ struct mcp_authz {
     struct mcp_listed *listed;
     size_t n_listed;
 
-    /* The job that runs on a worker, and its deadline. */
+    /* The job that runs on a worker, and its deadline. `job.owner` stands for the AI agent's subject. */
     struct worker_job job;
     int64_t job_until_ms;
 };
@@ -160,6 +163,7 @@ struct mcp_access {
     uint64_t logged_names[MCP_LOGGED_NAMES]; /* Hashes of names that were logged as omitted from a list. */
     struct mcp_access_config config;
     struct worker_pool *query_workers, *spenders;
+    struct time_debts debts; /* Each subject's use of the loop. */
     _Atomic(bool) closing;
     pthread_mutex_t lock; /* Protects `ready`. */
     struct mcp_authz_queue ready, waiting;

@@ -28,14 +28,17 @@ void mcp_retained_add(struct mcp_retained *retained, struct mcp_authz *authz, en
         next = authz->next;
         authz->first = authz;
         authz->next = NULL;
-        if (is_represented(retained, authz) && mcp_authz_may_pass(authz)) {
+        authz->is_unfinished = outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
+        authz->advisory = authz->is_unfinished ? advisory : NULL;
+        if (!authz->is_unfinished && is_represented(retained, authz) && mcp_authz_may_pass(authz)) {
             mcp_authz_close_sessions(authz, outcome, advisory);
             mcp_authz_free(authz);
             continue;
         }
         const struct lapse_guard_session_result result = {
             .tool_call_outcome = outcome, .advisory = advisory, .companion = authz->token_session};
-        guard_session_finish_record(authz->session, &result);
+        if (!authz->is_unfinished)
+            guard_session_finish_record(authz->session, &result);
         authz->next = retained->authorizations;
         retained->authorizations = authz;
         retained->n++;
@@ -80,22 +83,25 @@ void mcp_retained_expose(struct mcp_retained *retained, const char *reason)
     }
 }
 
-static void close_retained(struct mcp_authz *authz, const char *failure)
+static void close_retained(struct mcp_authz *authz, enum lapse_tool_call_outcome outcome, const char *failure)
 {
-    const struct lapse_guard_session_result result = {.failure = failure, .companion = authz->token_session};
+    struct lapse_guard_session_result result = {
+        .failure = failure, .advisory = authz->advisory, .companion = authz->token_session};
+    if (authz->is_unfinished)
+        result.tool_call_outcome = outcome;
     if (authz->session != NULL)
         lapse_guard_session_close(authz->session, &result);
     authz->session = authz->token_session = NULL;
 }
 
-void mcp_retained_close(struct mcp_retained *retained, const char *failure)
+void mcp_retained_close(struct mcp_retained *retained, enum lapse_tool_call_outcome outcome, const char *failure)
 {
     /* Resolve the exposures first, because the guard confirms a revocation as soon as the other sessions are closed. */
     for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next)
         if (authz->is_exposed)
-            close_retained(authz, failure);
+            close_retained(authz, outcome, failure);
     for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next)
-        close_retained(authz, failure);
+        close_retained(authz, outcome, failure);
     mcp_authz_free(retained->authorizations);
     *retained = (struct mcp_retained){0};
 }

@@ -109,12 +109,13 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
     mcp_call_release(call);
     if (call->has_permit) {
         const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
-        if (call->has_run)
+        if (call->has_run) {
             mcp_call_retain(call, verdict, advisory);
-        else
+        } else {
             mcp_authz_close_sessions(call->authz, verdict, advisory);
+            session->core->verdicts[verdict]++;
+        }
         session->may_have_stale_call |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
-        session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {
         session->core->calls_refused++;
     }
@@ -140,7 +141,7 @@ void mcp_call_cancel(struct mcp_call *call, bool enforce)
         mcp_call_finish(call, call->state == CALL_AUTHORIZING ? LAPSE_TOOL_CALL_NOT_SENT : LAPSE_TOOL_CALL_COMPLETED);
     } else if (call->state == CALL_RUNNING || (call->state == CALL_CANCELLED && enforce)) {
         mcp_call_set_state(call, enforce ? CALL_STOPPING : CALL_CANCELLED);
-        server_of(call)->stop(call->session->link, call, enforce);
+        call->has_run |= server_of(call)->stop(call->session->link, call, enforce);
     }
 }
 

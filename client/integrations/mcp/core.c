@@ -151,7 +151,10 @@ static void process_terminations(struct mcp_core *core)
     for (struct ending *notice = STAILQ_FIRST(&endings), *next; notice != NULL; notice = next) {
         struct mcp_call *call = mcp_core_find_call(core, notice->serial);
         has_finished_call |= call == NULL;
-        if (call != NULL)
+        /* Retaining a cancelled call lets the server's valid calls finish if its grant has only expired. */
+        if (call != NULL && call->state == CALL_CANCELLED && call->has_run)
+            mcp_call_finish(call, LAPSE_TOOL_CALL_CANCEL_REQUESTED);
+        else if (call != NULL)
             mcp_call_end_access(call, notice->text);
         next = STAILQ_NEXT(notice, entry);
         free(notice);
@@ -189,15 +192,16 @@ static void check_call(struct mcp_call *call)
 {
     struct lapse_error error;
     bool overdue = clock_boot_ms() - call->since_ms > LIMIT_MCP_CANCELLED_MS;
-    bool is_retained = call->has_permit && call->session->core->options.server_ops->kill != NULL;
     if (call->lookup_for != 0 && clock_boot_ms() - call->since_ms > LIMIT_MCP_LOOKUP_MS) {
         mcp_lookup_continue(call, NULL);
         mcp_call_cancel(call, false);
         return;
     }
-    if (overdue && (call->state == CALL_REPEATING || (call->state == CALL_CANCELLED && !is_retained)))
+    if (overdue && (call->state == CALL_REPEATING || call->state == CALL_CANCELLED))
         mcp_call_finish(call,
                         call->state == CALL_REPEATING ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
+    else if (call->state == CALL_CANCELLED && call->has_permit && call->has_run)
+        mcp_call_renew_cancelled(call);
     else if (call->request.treatment == MCP_LISTEN &&
              !lapse_is_ok(mcp_access_identify(call->session->core->options.access, &call->agent, &error)))
         mcp_call_end_access(call, error.message);

@@ -71,8 +71,9 @@ struct mcp_server_ops {
     /* Requests that the server stop a call, in the transport's way (see mcp_call_cancellation). If `enforce` is false,
      * the AI agent has cancelled the call, and a second stop with `enforce` may follow. If it is true, the call has
      * lost access or the session is closed. Unless the result arrives first, call mcp_server_stopped or
-     * mcp_server_stalled within LIMIT_MCP_STOP_MS or LIMIT_MCP_STOP_UNREAD_MS. */
-    void (*stop)(void *link, struct mcp_call *call, bool enforce);
+     * mcp_server_stalled within LIMIT_MCP_STOP_MS or LIMIT_MCP_STOP_UNREAD_MS. Returns true if the call has reached a
+     * process that `kill` terminates. */
+    bool (*stop)(void *link, struct mcp_call *call, bool enforce);
     /* Called when the core releases a call that was sent. The core may call it from within mcp_server_message, _stopped
      * and _gone. */
     void (*forget)(void *link, struct mcp_call *call);
@@ -101,8 +102,9 @@ enum mcp_stop_outcome {
 };
 
 /* Processes one serialized message from the server. `call` is the call on whose stream it arrived, or NULL if the core
- * must find the call from the message. */
-void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text);
+ * must find the call from the message. Returns false if the message exceeds LIMIT_MCP_RESULT_VALUES, which the back end
+ * handles like a message that is too long. */
+bool mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text);
 /* Reports that nothing more will arrive for this call, after `stop` or because its connection broke. `reason` is sent
  * to the AI agent if it is still waiting. */
 void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason);

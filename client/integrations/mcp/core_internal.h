@@ -44,7 +44,7 @@ struct mcp_call {
     bool awaited;      /* The front end is waiting for the call's response. */
     bool sent;         /* The call was passed to the back end, which still tracks it. */
     bool access_ended; /* The call has lost access, so a revocation may be waiting for its outcome. */
-    bool has_run;      /* The current server process has responded to the call, and may have left a background job. */
+    bool has_run;      /* The current server process has run the call, which may continue or have left a job. */
     struct mcp_authz *authz;
     bool has_permit; /* `authz` holds guard sessions. False if the call needs no grant or is not permitted yet. */
     /* If the gateway has sent this request to look up a name (offered.c): the serial of the call that waits for the
@@ -90,7 +90,8 @@ struct mcp_session {
     TAILQ_HEAD(, mcp_call) calls; /* the newest first */
     struct mcp_retained retained;
     LIST_ENTRY(mcp_session) in_retaining; /* Linked while `retained` is not empty. */
-    int64_t retained_at_ms;               /* When the last call was added to `retained`. */
+    int64_t retained_at_ms;               /* When the last completed call was added to `retained`. */
+    uint32_t n_unfinished;                /* Number of cancelled calls in `retained`, which have no outcome yet. */
     struct server_request *server_requests;
     uint32_t n_server_requests, server_requests_capacity;
 };
@@ -146,7 +147,9 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
 
 /* Moves the guard sessions of a call that has finished to its session. See mcp_retained_add. */
 void mcp_call_retain(struct mcp_call *call, enum lapse_tool_call_outcome outcome, const char *advisory);
-/* Terminates the session's server if a completed call has lost access, or if the session is closed. */
+/* Extends the grant of a cancelled call while its server runs a valid call. */
+void mcp_call_renew_cancelled(struct mcp_call *call);
+/* Terminates the session's server if a retained call has lost access, or if the session is closed. */
 void mcp_session_check_retained(struct mcp_session *session);
 /* Calls mcp_session_check_retained for all sessions. */
 void mcp_core_check_retained(struct mcp_core *core);

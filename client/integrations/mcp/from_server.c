@@ -3,6 +3,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "base/clock.h"
+#include "base/fair_queue.h"
 #include "client/integrations/mcp/core_internal.h"
 #include "client/integrations/mcp/json_exact.h"
 #include "proto/grant/reasons.h"
@@ -63,13 +65,28 @@ static bool handle_initialize_result(struct mcp_call *call, json_t *result)
     return call->session->version != NULL;
 }
 
+/* Returns true if the call cannot be running after this error. A relay or a proxy also sends an error when it stops
+ * waiting for the server, so a remote call has ended only if the error rejects the request. */
+static bool error_proves_end(const struct mcp_call *call, json_int_t code)
+{
+    const struct mcp_core_options *options = &call->session->core->options;
+    if (!call->has_permit || (options->server_ops->kill != NULL && !options->is_relayed))
+        return true;
+    return (code >= MCP_INVALID_PARAMS && code <= MCP_INVALID_REQUEST) ||
+           (code >= MCP_UNSUPPORTED_VERSION && code <= MCP_HEADER_MISMATCH) || code == MCP_PARSE_ERROR ||
+           code == MCP_RESOURCE_NOT_FOUND || code == MCP_ELICITATION_REQUIRED;
+}
+
 static void handle_response(struct mcp_call *call, json_t *response)
 {
     struct mcp_core *core = call->session->core;
     json_t *result = json_object_get(response, "result"), *type = json_object_get(result, "resultType");
-    /* A completion only suggests values for an argument, and runs no tool. */
+    const json_int_t code = json_integer_value(json_object_get(json_object_get(response, "error"), "code"));
+    /* Some servers respond to a cancellation with an immediate error while the tool keeps running. */
+    const bool has_ended = json_is_object(result) || (call->state == CALL_RUNNING && error_proves_end(call, code));
+    /* A completion only suggests values for an argument, so it leaves no job. */
     call->has_run = call->has_permit && core->options.server_ops->kill != NULL &&
-                    strcmp(call->request.method, "completion/complete") != 0;
+                    (!has_ended || strcmp(call->request.method, "completion/complete") != 0);
     if (string_equals(type, "task") || json_is_object(json_object_get(result, "task"))) {
         fail_without_response(
             call, MCP_STOP_UNKNOWN,
@@ -87,9 +104,13 @@ static void handle_response(struct mcp_call *call, json_t *response)
                         "call has had its effect. Do not repeat it."
                       : "Lapse has withheld the result of this call, because access has ended. The call has had its "
                         "effect. Do not repeat it or look for another way. Tell the person you work for.");
-        /* Some servers respond to a cancellation with an immediate error while the tool keeps running. */
-        if (result != NULL || call->state == CALL_RUNNING)
+        if (has_ended)
             mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
+        return;
+    }
+    if (!has_ended) {
+        mcp_call_respond(call, json_incref(response));
+        mcp_call_cancel(call, false);
         return;
     }
     mcp_call_release(call);
@@ -111,9 +132,8 @@ static void handle_response(struct mcp_call *call, json_t *response)
     if (call->request.treatment == MCP_HANDSHAKE && result != NULL && !handle_initialize_result(call, result))
         mcp_call_fail(call, "The MCP server uses a protocol version that the gateway does not support. Upgrade Lapse.");
     mcp_call_respond(call, json_incref(response));
-    json_t *code = json_object_get(json_object_get(response, "error"), "code");
     if (call->has_permit && call->request.version != NULL &&
-        (string_equals(type, "input_required") || json_integer_value(code) == MCP_HEADER_MISMATCH))
+        (string_equals(type, "input_required") || code == MCP_HEADER_MISMATCH))
         mcp_call_set_state(call, CALL_REPEATING);
     else
         mcp_call_finish(call, LAPSE_TOOL_CALL_COMPLETED);
@@ -126,6 +146,9 @@ static void handle_response(struct mcp_call *call, json_t *response)
 static struct mcp_call *likely_cause(struct mcp_session *session)
 {
     struct mcp_call *call, *found = NULL;
+    /* A cancelled call may still be running after its grant has expired. */
+    if (session->n_unfinished > 0 && !mcp_authz_may_pass(session->retained.authorizations))
+        return NULL;
     TAILQ_FOREACH (call, &session->calls, in_session) {
         if (call->has_permit && !mcp_authz_may_pass(call->authz))
             return NULL;
@@ -215,7 +238,7 @@ static bool forward_message(struct mcp_session *session, struct mcp_call *call, 
     return true;
 }
 
-void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text)
+static void handle_message(struct mcp_session *session, struct mcp_call *call, struct slice text)
 {
     json_t *message = mcp_message_read(text), *id = json_object_get(message, "id");
     /* Drop a message whose ID is an object or an array. JSON-RPC forbids that, and a refusal would echo the ID. */
@@ -244,6 +267,17 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
     json_decref(message);
 }
 
+/* The AI agent is charged for the server's messages, because its calls determine their size. */
+bool mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text)
+{
+    const int64_t began_us = clock_boot_us();
+    const bool fits = mcp_message_count_values(text) <= LIMIT_MCP_RESULT_VALUES;
+    if (fits)
+        handle_message(session, call, text);
+    mcp_access_charge(session->core->options.access, fair_queue_owner(slice_str(session->share->subject)), began_us);
+    return fits;
+}
+
 /* --- Calls without a response ------------------------------------------------------------------------------------- */
 
 void mcp_server_stalled(struct mcp_call *call, const char *reason)
@@ -256,8 +290,11 @@ void mcp_server_stalled(struct mcp_call *call, const char *reason)
 
 void mcp_server_stopped(struct mcp_call *call, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
-    fail_without_response(call, stop_outcome, reason);
-    mcp_call_finish(call, stop_outcome == MCP_STOP_UNSENT ? LAPSE_TOOL_CALL_NOT_SENT
+    const bool has_earlier_round = call->rounds > 1;
+    fail_without_response(call, has_earlier_round ? MCP_STOP_UNKNOWN : stop_outcome, reason);
+    const enum lapse_tool_call_outcome if_unsent =
+        has_earlier_round ? LAPSE_TOOL_CALL_COMPLETED : LAPSE_TOOL_CALL_NOT_SENT;
+    mcp_call_finish(call, stop_outcome == MCP_STOP_UNSENT ? if_unsent
                           : stop_outcome == MCP_STOP_DEAD ? LAPSE_TOOL_CALL_KILLED
                                                           : LAPSE_TOOL_CALL_CANCEL_REQUESTED);
 }

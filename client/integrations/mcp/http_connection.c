@@ -192,7 +192,7 @@ static int on_body(http_parser *parser, const char *bytes, size_t len)
     return 0;
 }
 
-static void forget_request(struct http_connection *connection)
+void http_forget_request(struct http_connection *connection)
 {
     buf_free(&connection->body);
     buf_init(&connection->body, 0);
@@ -206,7 +206,6 @@ static int on_complete(http_parser *parser)
     connection->state = HTTP_WAITING;
     connection->since_ms = clock_boot_ms();
     connection->callbacks->on_request(connection);
-    forget_request(connection);
     return 0;
 }
 
@@ -287,7 +286,7 @@ static void on_close(struct stream *stream, const struct lapse_error *cause)
     buf_free(&connection->target);
     buf_free(&connection->name);
     buf_free(&connection->value);
-    forget_request(connection);
+    http_forget_request(connection);
     json_decref(connection->headers);
     connection->callbacks->on_close(connection);
 }

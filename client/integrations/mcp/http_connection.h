@@ -18,8 +18,8 @@ struct http_connection;
 struct http_callbacks {
     /* Called when the head is complete. It sets `body.max`, which starts at 0. A longer body is read and discarded. */
     void (*on_head)(struct http_connection *connection);
-    /* Called when the request is complete. Its parts are valid only during the call, but the response may be sent
-     * later. */
+    /* Called when the request is complete. Its parts stay valid until http_forget_request, which the owner must call
+     * at the latest in the step that sends the response. */
     void (*on_request)(struct http_connection *connection);
     /* The last callback, which the loop invokes. */
     void (*on_close)(struct http_connection *connection);
@@ -56,6 +56,8 @@ void http_connection_init(struct http_connection *connection, struct stream *str
                           const struct http_callbacks *callbacks);
 /* Returns the request's header with this lower-case name, or NULL. */
 const char *http_header(const struct http_connection *connection, const char *name);
+/* Frees the headers and the body of the complete request. */
+void http_forget_request(struct http_connection *connection);
 
 /* These functions do nothing once the connection is closing. `headers` holds additional headers, each terminated by
  * CRLF, or is "". `type` is NULL if there is no body. */

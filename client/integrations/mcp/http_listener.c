@@ -4,6 +4,8 @@
  * HTTP sessions. An HTTP session wraps a session of the core, and has an ID if `initialize` started it. Messages
  * without an ID share one HTTP session for each token and kind of version (old or new).
  *
+ * A complete request waits while its subject has exceeded its share of the loop's time (mcp_access_has_time).
+ *
  * A response is plain JSON. It becomes an event stream if another message precedes it or if it takes long. */
 #include "client/integrations/mcp/http_listener.h"
 
@@ -15,6 +17,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/fair_queue.h"
 #include "base/random.h"
 #include "base/sha256.h"
 #include "client/integrations/mcp/advisory.h"
@@ -69,6 +72,7 @@ struct client {
     struct mcp_agent agent;
     lapse_result admitted;
     struct lapse_error reason;
+    struct fair_entry in_delayed;
     struct http_session *http_session; /* Set while the client waits for a response or holds a GET stream. */
     struct mcp_call *call;
     bool is_handshake, accepts_events, is_subscription;
@@ -85,6 +89,7 @@ struct http_listener {
     TAILQ_HEAD(, client) clients, pending; /* the oldest first */
     uint32_t n_clients, n_pending;
     LIST_HEAD(, tenant) tenants;
+    struct fair_queue delayed; /* The clients whose admitted request is complete and not served yet, by subject. */
     bool draining, closed;
 };
 
@@ -348,7 +353,7 @@ static bool is_listed(const char *list, const char *item)
     return false;
 }
 
-/* No part of a body is stored until this function has accepted the head. on_request maps the error code to an HTTP
+/* No part of a body is stored until this function has accepted the head. serve_request maps the error code to an HTTP
  * status. */
 static lapse_result admit_request(struct client *client, struct lapse_error *cause)
 {
@@ -498,9 +503,9 @@ static void serve_post(struct client *client)
     mcp_message_free(&message);
 }
 
-static void on_request(struct http_connection *http)
+static void serve_request(struct client *client)
 {
-    struct client *client = CONTAINER_OF(http, struct client, http);
+    struct http_connection *http = &client->http;
     const char *id = http_header(http, "mcp-session-id"), *accept = http_header(http, "accept");
     struct http_session *http_session;
     client->is_handshake = false;
@@ -537,6 +542,34 @@ static void on_request(struct http_connection *http)
         http_begin_events(http, "");
         mcp_session_listen(http_session->session, true);
     }
+    http_forget_request(http);
+}
+
+static bool has_time(void *access, const struct fair_entry *first)
+{
+    return mcp_access_has_time(access, first->owner);
+}
+
+static void serve_delayed(struct http_listener *front)
+{
+    for (struct fair_entry *next; (next = fair_queue_take_if(&front->delayed, has_time, front->access)) != NULL;) {
+        struct client *client = CONTAINER_OF(next, struct client, in_delayed);
+        const int64_t began_us = clock_boot_us();
+        if (client->http.state != HTTP_CLOSING)
+            serve_request(client);
+        mcp_access_charge(front->access, fair_queue_owner(slice_str(client->agent.subject)), began_us);
+    }
+}
+
+static void on_request(struct http_connection *http)
+{
+    struct client *client = CONTAINER_OF(http, struct client, http);
+    if (!lapse_is_ok(client->admitted)) {
+        serve_request(client);
+        return;
+    }
+    fair_queue_put(&client->front->delayed, fair_queue_owner(slice_str(client->agent.subject)), &client->in_delayed);
+    serve_delayed(client->front);
 }
 
 /* --- Connections -------------------------------------------------------------------------------------------------- */
@@ -562,6 +595,7 @@ static void on_close(struct http_connection *http)
     if (client->http_session != NULL)
         detach_client(client);
     leave_lists(client);
+    fair_queue_remove(&front->delayed, &client->in_delayed);
     TAILQ_REMOVE(&front->clients, client, in_front);
     front->n_clients--;
     free(client);
@@ -620,6 +654,7 @@ void http_listener_tick(struct http_listener *front)
     struct client *client;
     if (front == NULL)
         return;
+    serve_delayed(front);
     TAILQ_FOREACH (client, &front->clients, in_front) {
         struct http_connection *http = &client->http;
         int64_t idle_ms = now_ms - http->since_ms;
@@ -700,6 +735,7 @@ lapse_result http_listener_open(uv_loop_t *loop, const struct mcp_config *config
     created->access = access;
     TAILQ_INIT(&created->clients);
     TAILQ_INIT(&created->pending);
+    fair_queue_init(&created->delayed);
     lapse_result result = strncmp(config->listen, "https:", 6) == 0 ? listen_with_tls(created, loop, address, error)
                                                                     : listen_clear(address, error);
     if (lapse_is_ok(result) && created->tls == NULL)

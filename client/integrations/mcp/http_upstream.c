@@ -383,17 +383,21 @@ static void transfer_free(struct transfer *transfer)
     free_link_when_idle(link);
 }
 
+/* Returns true if the HTTP status asserts that the server has not run the call, as a redirect or a 4xx status normally
+ * does. One exception is 303, which follows a completed action. A proxy may also return 408, 499, or any status after
+ * the gateway's half-close, while the tool behind it keeps running. */
+static bool is_rejected(const struct transfer *transfer)
+{
+    const long status = transfer->status;
+    return transfer->stop == STOP_NONE && status > 299 && status < 499 && status != 303 && status != 408;
+}
+
 /* Reports a call whose transfer has finished without delivering a response to the core. */
 static void report_loss(struct transfer *transfer)
 {
     char reason[200];
     struct http_upstream *server = transfer->link->server;
-    /* A redirect or a 4xx status normally asserts that the server has not run the call. One exception is 303, which
-     * follows a completed action. A proxy may also return 408, 499, or any status after the gateway's half-close, while
-     * the tool behind it keeps running. */
-    const long status = transfer->stop == STOP_NONE ? transfer->status : 0;
-    bool unsent =
-        transfer->sent < transfer->request.len || (status > 299 && status < 499 && status != 303 && status != 408);
+    const bool unsent = transfer->sent < transfer->request.len || is_rejected(transfer);
     if (transfer->stop != STOP_NONE)
         (void)snprintf(reason, sizeof reason, "Lapse has stopped the call");
     else if (transfer->status == 401 || transfer->status == 403)
@@ -402,8 +406,8 @@ static void report_loss(struct transfer *transfer)
                        transfer->status);
     else if (transfer->code == CURLE_WRITE_ERROR)
         (void)snprintf(reason, sizeof reason,
-                       "the response is longer than %u bytes, or too many large responses arrived at once",
-                       LIMIT_MCP_RESULT_BYTES);
+                       "the response exceeds %u bytes or %u values, or too many large responses arrived at once",
+                       LIMIT_MCP_RESULT_BYTES, LIMIT_MCP_RESULT_VALUES);
     else if (transfer->code != CURLE_OK && transfer->code != CURLE_SEND_FAIL_REWIND)
         (void)snprintf(reason, sizeof reason, "%s", curl_easy_strerror(transfer->code));
     else if (transfer->status > 200)
@@ -459,18 +463,19 @@ static void deliver_received(struct transfer *transfer)
         /* A protocol error may arrive with status 400 or 404. Responses about the gateway's secret must not reach the
          * AI agent. */
         if (transfer->done && transfer->code == CURLE_OK && transfer->call != NULL &&
-            (transfer->status == 200 || transfer->status == 400 || (transfer->status == 404 && !transfer->in_session)))
-            mcp_server_message(link->session, transfer->call, bytes);
+            (transfer->status == 200 || transfer->status == 400 ||
+             (transfer->status == 404 && !transfer->in_session)) &&
+            !mcp_server_message(link->session, transfer->call, bytes))
+            transfer->code = CURLE_WRITE_ERROR;
         return;
     }
     while (bytes.len > 0 && (transfer->call != NULL || link->listening == transfer)) {
-        if (!lapse_is_ok(event_reader_next(&transfer->events, &bytes, &data))) {
+        if (!lapse_is_ok(event_reader_next(&transfer->events, &bytes, &data)) ||
+            (data.len > 0 && !mcp_server_message(link->session, transfer->call, data))) {
             transfer->done = true;
             transfer->code = CURLE_WRITE_ERROR;
             break;
         }
-        if (data.len > 0)
-            mcp_server_message(link->session, transfer->call, data);
     }
     buf_clear(&transfer->received);
 }
@@ -549,12 +554,12 @@ static void link_send(void *arg, struct mcp_call *call, const json_t *message)
     }
 }
 
-static void link_stop(void *link, struct mcp_call *call, bool enforce)
+static bool link_stop(void *link, struct mcp_call *call, bool enforce)
 {
     struct transfer *transfer = *mcp_call_data(call);
     (void)link, (void)enforce;
-    if (transfer->stop != STOP_NONE)
-        return;
+    if (transfer->stop != STOP_NONE || (transfer->done && is_rejected(transfer)))
+        return false;
     limit_deadline(transfer, LIMIT_MCP_STOP_UNREAD_MS);
     if (transfer->sent < transfer->request.len) {
         transfer->stop = STOP_WITHHELD;
@@ -566,6 +571,7 @@ static void link_stop(void *link, struct mcp_call *call, bool enforce)
         if (transfer->fd >= 0 && !transfer->done)
             (void)shutdown(transfer->fd, SHUT_WR);
     }
+    return false;
 }
 
 /* Let the transfer finish, because a stream closes just after its result, and its connection can then be reused. */

@@ -33,6 +33,10 @@
 #define LIMIT_MCP_REQUEST_BYTES (4u * 1024 * 1024)
 /* Maximum size of a message from an MCP server, which may contain files and images. */
 #define LIMIT_MCP_RESULT_BYTES (16u * 1024 * 1024)
+/* Maximum number of JSON values and keys in a message from an MCP server. It bounds the time to parse the message. */
+#define LIMIT_MCP_RESULT_VALUES 500000u
+/* How long one AI agent may occupy the gateway's loop, before it is limited to a quarter of the time. */
+#define LIMIT_MCP_BURST_MS 250u
 /* Maximum length of an id in an MCP message. */
 #define LIMIT_MCP_ID 256u
 /* Maximum length of a name in an MCP message. */

@@ -224,9 +224,7 @@ static json_t *classify_message(struct mcp_message *message)
     return refusal;
 }
 
-/* Estimates a message's memory use before parsing, because four megabytes of "[]," would need forty times their
- * size. */
-static size_t estimate_weight(struct slice text)
+size_t mcp_message_count_values(struct slice text)
 {
     size_t values = 1;
     bool quoted = false;
@@ -236,13 +234,14 @@ static size_t estimate_weight(struct slice text)
         quoted ^= c == '"';
         values += !quoted && (c == ',' || c == ':' || c == '[' || c == '{');
     }
-    return text.len + values * VALUE_BYTES;
+    return values;
 }
 
 json_t *mcp_message_parse(struct slice text, struct mcp_message *message)
 {
     json_error_t fault;
-    struct mcp_message parsed = {.weight = estimate_weight(text)};
+    /* Estimate the memory use before parsing, because four megabytes of "[]," would need forty times their size. */
+    struct mcp_message parsed = {.weight = text.len + mcp_message_count_values(text) * VALUE_BYTES};
     if (text.len > LIMIT_MCP_REQUEST_BYTES || parsed.weight > LIMIT_MCP_AGENT_BYTES / 2)
         return mcp_error_new(NULL, MCP_INVALID_REQUEST, "the message is too long, or has too many values");
     parsed.json = json_exact_parse(text, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &fault);

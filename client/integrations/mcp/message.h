@@ -19,8 +19,10 @@ enum mcp_error_code {
     MCP_INVALID_REQUEST = -32600,
     MCP_METHOD_NOT_FOUND = -32601,
     MCP_INVALID_PARAMS = -32602,
+    MCP_RESOURCE_NOT_FOUND = -32002,
     MCP_HEADER_MISMATCH = -32020,
     MCP_UNSUPPORTED_VERSION = -32022,
+    MCP_ELICITATION_REQUIRED = -32042,
     MCP_REFUSED = -32000 /* Refused by the gateway, for lack of access or at a limit. */
 };
 
@@ -58,6 +60,8 @@ json_t *mcp_message_parse(struct slice text, struct mcp_message *message);
 /* Accepts a zeroed struct. */
 void mcp_message_free(struct mcp_message *message);
 
+/* Returns an upper bound of the number of values and keys in a message, without parsing it. */
+size_t mcp_message_count_values(struct slice text);
 /* Parses one message from a server, less strictly than an AI agent's message. The last of duplicate keys wins, and a
  * lone surrogate becomes U+FFFD. Returns NULL if the message is not a JSON object. The caller frees the result. */
 json_t *mcp_message_read(struct slice text);

@@ -2,7 +2,8 @@
  *
  * A tool can leave a background job, in another process or in the server itself. The only evidence that the job has
  * stopped is that all processes of the server have exited. The core therefore retains the guard sessions of a completed
- * call until then, and terminates the server when one of them loses access.
+ * call until then, and terminates the server when one of them loses access. A cancelled call that gets no response is
+ * retained in the same way, and the server's exit decides its outcome.
  * See client/integrations/mcp/README.md#background-jobs. */
 #include "base/clock.h"
 #include "client/integrations/mcp/core_internal.h"
@@ -14,7 +15,12 @@ void mcp_call_retain(struct mcp_call *call, enum lapse_tool_call_outcome outcome
     if (session->retained.n == 0)
         LIST_INSERT_HEAD(&session->core->retaining, session, in_retaining);
     mcp_retained_add(&session->retained, call->authz, outcome, advisory);
-    session->retained_at_ms = clock_boot_ms();
+    if (outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED) {
+        session->n_unfinished++;
+    } else {
+        session->retained_at_ms = clock_boot_ms();
+        session->core->verdicts[outcome]++;
+    }
     call->authz = NULL;
 }
 
@@ -27,6 +33,11 @@ static bool has_valid_call(const struct mcp_session *session)
             mcp_authz_may_pass(call->authz))
             return true;
     return false;
+}
+
+void mcp_call_renew_cancelled(struct mcp_call *call)
+{
+    mcp_authz_set_running(call->authz, has_valid_call(call->session));
 }
 
 /* Returns why the session's server must be terminated now, or NULL. */
@@ -75,9 +86,13 @@ int64_t mcp_session_retained_ms(const struct mcp_session *session)
 void mcp_server_exited(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *reason)
 {
     const bool is_dead = stop_outcome == MCP_STOP_DEAD;
+    const enum lapse_tool_call_outcome outcome =
+        is_dead && !session->core->options.is_relayed ? LAPSE_TOOL_CALL_KILLED : LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     if (session->retained.n > 0)
         LIST_REMOVE(session, in_retaining);
-    mcp_retained_close(&session->retained, is_dead ? NULL : reason);
+    mcp_retained_close(&session->retained, outcome, is_dead ? NULL : reason);
+    session->core->verdicts[outcome] += session->n_unfinished;
+    session->n_unfinished = 0;
     for (struct mcp_call *call = TAILQ_FIRST(&session->calls), *next; call != NULL; call = next) {
         next = TAILQ_NEXT(call, in_session);
         /* The back end does not track a call between two rounds, so it reports no outcome for that call. */

@@ -218,8 +218,8 @@ static void on_line(void *arg, struct slice line)
         if (link->initialized != NULL)
             (void)lines_send(link->lines, link->initialized, NULL);
         step_soon(link);
-    } else if (link->session != NULL) {
-        mcp_server_message(link->session, NULL, line);
+    } else if (link->session != NULL && !mcp_server_message(link->session, NULL, line)) {
+        kill_process(link, "the server sent a message with too many values");
     }
     json_decref(message);
 }
@@ -505,7 +505,7 @@ static void send_message(void *arg, struct mcp_call *call, const json_t *message
     json_decref(copy);
 }
 
-static void stop_call(void *arg, struct mcp_call *call, bool enforce)
+static bool stop_call(void *arg, struct mcp_call *call, bool enforce)
 {
     struct link *link = arg;
     struct request *request = *mcp_call_data(call);
@@ -522,6 +522,7 @@ static void stop_call(void *arg, struct mcp_call *call, bool enforce)
         }
     }
     step_soon(link);
+    return request->unsent == NULL;
 }
 
 static void forget_call(void *arg, struct mcp_call *call)

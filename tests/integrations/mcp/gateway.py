@@ -11,7 +11,7 @@ import subprocess
 import sys
 import urllib.request
 
-from tests.support.harness import LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, read_log
+from tests.support.harness import INTEGRATIONS_LAPSE, WAIT_TIMEOUT_S, eventually, free_ports, read_log
 
 DECIDING = 2  # A value of lapse_guard_state.
 NEW = "2026-07-28"
@@ -55,7 +55,7 @@ class Gateway:
     def __enter__(self):
         with open(self.log_path, "a") as log:
             self.process = subprocess.Popen(
-                [LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log
+                [INTEGRATIONS_LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log
             )
         eventually(
             "the gateway is ready",

@@ -65,12 +65,19 @@ def respond(message, line):
         )
     elif message["method"] == "tools/call":
         record("calls", params["name"])
+        params["name"] = {"pause": "wait"}.get(params["name"], params["name"])  # The same tool under another grant.
         if params["name"] == "mirror":  # Return the request's original characters.
             os.write(
                 1,
                 b'{"jsonrpc":"2.0","id":%d,"result":{"content":[],"structuredContent":%s}}\n'
                 % (message["id"], line.strip().encode()),
             )
+            return
+        if error := params["arguments"].pop("error", None):  # Respond like a relay, and keep running.
+            os.write(1, json.dumps({"jsonrpc": "2.0", "id": message["id"], "error": error}).encode() + b"\n")
+        if values := params["arguments"].pop("values", None):
+            os.write(1, json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": {"a": [0] * values}}).encode())
+            os.write(1, b"\n")
             return
         result = {"content": [{"type": "text", "text": json.dumps(TOOLS[params["name"]](**params["arguments"]))}]}
     os.write(1, json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}).encode() + b"\n")

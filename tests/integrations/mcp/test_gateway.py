@@ -486,8 +486,9 @@ class Limits(unittest.TestCase):
         finally:
             cluster.nodes[0].resume()
         self.assertEqual(text_of(raw.post(call_of(raw, "echo", tag="x")).result), "x")
-        # The bound allows for the calls that the gateway's worker threads had already started.
-        self.assertLessEqual(cluster.grants("dev1", "Get", grant_id=grant).grant.uses, 2 + 8)
+        # The bound allows for the calls that the gateway's worker threads had already started. One AI agent gets
+        # four of the eight.
+        self.assertLessEqual(cluster.grants("dev1", "Get", grant_id=grant).grant.uses, 2 + 4)
 
     def test_unfinished_uploads_count_against_their_agent(self):
         raw = Raw(gateways["plain"], gateways["plain"].token(subject=principal("dev2"), user="dev2")[1])
@@ -644,6 +645,48 @@ class OddServers(unittest.TestCase):
         revoke(self.grant, code=7)
         late.join()
         self.assertIn("REVOKED", Raw.finish(connection).text)
+
+    def test_G5_an_error_ends_a_call_only_if_its_code_or_its_http_status_rejects_the_request(self):
+        for status, error, is_stream, code in (
+            (200, -32001, False, 7),
+            (200, -32603, True, 7),
+            (200, -32602, False, 0),
+            (400, -32000, False, 0),
+        ):
+            with self.subTest(status=status, error=error):
+                self.setUp()
+                connection, request = self.send(call_of(self.raw, "echo"))
+                response = {"id": request.message["id"], "error": {"code": error, "message": "failed"}}
+                if is_stream:
+                    request.events().event(**response)
+                else:
+                    request.say(status, json.dumps({"jsonrpc": "2.0"} | response))
+                request.over.set()
+                self.assertEqual(Raw.finish(connection).error, response["error"])
+                revoke(self.grant, code)
+
+    def test_a_call_whose_second_round_is_rejected_is_recorded_as_completed(self):
+        message = self.raw.message("tools/call", name="ask", arguments={}, _meta=META)
+        headers = {"MCP-Protocol-Version": NEW, "Mcp-Method": "tools/call", "Mcp-Name": "ask"}
+        before = self.verdicts("not_sent")
+        connection, request = self.send(message, headers)
+        request.answer(result={"resultType": "input_required"})
+        Raw.finish(connection)
+        connection, request = self.send(message, headers)
+        request.say(429)
+        request.over.set()
+        self.assertIn("may have had an effect", text_of(Raw.finish(connection).result))
+        revoke(self.grant, code=0)
+        self.assertEqual(self.verdicts("not_sent"), before)
+
+    def test_G8_a_result_with_too_many_values_is_not_parsed(self):
+        for is_stream in False, True:
+            connection, request = self.send(call_of(self.raw, "large"))
+            if is_stream:
+                request.events().event(id=request.message["id"], result={"a": [0] * 500_000})
+            else:
+                request.answer(result={"a": [0] * 500_000})
+            self.assertIn("500000 values", text_of(Raw.finish(connection).result))
 
     def test_G5_a_proxy_that_reports_the_hang_up_does_not_show_that_the_call_was_never_made(self):
         for status in 499, 400:

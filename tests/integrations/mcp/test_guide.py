@@ -15,7 +15,7 @@ import unittest
 import pytest
 
 from tests.support import documents, npm
-from tests.support.harness import BUILD, IS_LONG, ROOT, WAIT_TIMEOUT_S, eventually, free_ports
+from tests.support.harness import BUILD, IS_LONG, ROOT, WAIT_TIMEOUT_S, Cluster, eventually, free_ports
 from tests.support.reader import ports_in_a_row
 
 pytestmark = pytest.mark.no_sanitizer
@@ -117,3 +117,15 @@ class Guide(unittest.TestCase):
         self.type(self.until("scripts/dev-cluster stop"))
         self.assertEqual(self.commands, [])
         self.type("wait")
+
+
+def test_the_example_policy_allows_the_grant_of_a_token():
+    with Cluster(nodes=1) as cluster:
+        policy = documents.blocks(GUIDE, "yaml", "## Control access to tools")[0]
+        (cluster.dir / "tools.yaml").write_text(policy)
+        cluster.pki.issue("agent", "agent/demo")
+        cluster.lapse("operator", "cluster", "roles", "set", "spiffe://example.org/agent/*", "requester", "--yes")
+        cluster.lapse("operator", "policy", "apply", cluster.dir / "tools.yaml")
+        request = "request", "--resource", "mcp/db/*", "--duration", "1h", "--reason", "work", "--output", "id"
+        cluster.lapse("agent", "token", cluster.output("agent", *request, "--action", "connect").strip())
+        assert cluster.lapse("agent", *request, "--action", "call", code=None).returncode != 0

@@ -7,6 +7,7 @@ import itertools
 import json
 import os
 import pathlib
+import select
 import shlex
 import shutil
 import signal
@@ -187,6 +188,66 @@ class Jobs(WithServer):
         stop_access("revoke", agent.task)
         self.assertFalse(is_alive(job))
 
+    def cancel_waiting(self, agent, tool):
+        """Starts a call that ignores its cancellation, and disconnects."""
+        with contextlib.closing(agent.begin(tool, tag="cancelled")):
+            eventually("the tool runs", (self.directory / "cancelled.running").exists)
+
+    def test_the_grant_of_a_cancelled_call_is_extended_while_its_server_runs_a_valid_call(self):
+        agent = Agent(self.start("extended", has_bystander=False, more="[access]\nduration-ms = 8000\n"))
+        self.cancel_waiting(agent, "wait")
+        first, waiting = agent.grant("wait"), self.begin_waiting(agent)
+        expired = harness.messages("grant").EXPIRED
+        eventually(
+            "the first grant has expired",
+            lambda: cluster.grants("operator", "Get", grant_id=first).grant.state == expired,
+            pause_s=0.3,
+        )
+        time.sleep(1)  # Allows time for the gateway to kill the server, which it must not.
+        self.assertEqual(cluster.exposures("mcp-extended"), [])
+        self.finish_waiting(agent, waiting)
+
+    def test_G5_a_cancelled_call_without_a_grant_is_an_exposure_until_the_valid_calls_have_finished(self):
+        agent = Agent(self.start("cancelled", tls=True))
+        server, valid, grant = agent.call("pid"), self.begin_waiting(agent), agent.request("pause")
+        agent.gateway.catch_up(grant.id, agent.user)
+        self.cancel_waiting(agent, "pause")
+        agent.call("pid")  # The gateway has now noticed the disconnect.
+        cluster.lapse(agent.user, "drop", grant.id, code=None)
+        eventually("the gateway reports the call", lambda: cluster.exposures("mcp-cancelled"))
+        stop_access("lock", "resource", "mcp/cancelled/pause", code=5)
+        self.assertTrue(is_alive(server))
+        self.finish_waiting(agent, valid)
+        eventually("the gateway resolves the exposure", lambda: not cluster.exposures("mcp-cancelled"))
+        self.assertFalse(is_alive(server))
+        self.assertEqual(agent.gateway.metric('lapse_mcp_calls_total{outcome="killed"}'), 1)
+
+    def test_G8_expensive_messages_get_only_a_share_of_the_loop_and_none_is_rejected(self):
+        """The messages arrive while the gateway is frozen, so the order of the responses shows how it shares time."""
+        gateway = self.start("share")
+        raw, other = Raw(gateway, Agent(gateway).token), Agent(gateway)
+        server = other.call("pid")
+        message = json.dumps({"jsonrpc": "2.0", "method": "unknown", "params": {"numbers": [0.5] * 40_000}})
+        gateway.process.send_signal(signal.SIGSTOP)
+        try:
+            flood = [self.enterContext(contextlib.closing(raw.begin(message))) for _ in range(200)]
+            call = other.begin("pid")
+        finally:
+            gateway.process.send_signal(signal.SIGCONT)
+        self.assertEqual(text_of(Raw.finish(call).result), server)
+        stop_access("revoke", other.task)
+        served = select.select([each.sock for each in flood], [], [], 0)[0]
+        waiting = [each for each in flood if each.sock not in served]
+        self.assertTrue(waiting, "the other AI agent's call and revocation have waited for all messages")
+        for each in waiting[1:]:
+            each.close()
+        self.assertEqual(Raw.finish(waiting[0]).status, 202)
+
+    def test_G8_a_result_with_too_many_values_is_not_parsed(self):
+        agent = Agent(self.start("values"))
+        self.assertEqual(len(Raw.finish(agent.begin("pid", values=1000)).result["a"]), 1000)
+        self.assertIn("too many values", agent.call("pid", values=500_000))
+
     def test_a_server_is_restarted_above_the_limit_of_retained_sessions_after_its_valid_calls_have_finished(self):
         agent = Agent(self.start("many", tls=True, more="[tool move]\nresource-suffix = ${names[]}\n"))
         agent.gateway.catch_up(agent.request("move/*").id, agent.user)
@@ -277,6 +338,17 @@ class Relays(WithServer):
                 self.assertIn("Supervised: each tool call to a remote MCP server", done.stdout)
                 self.assertNotIn("have exited", done.stdout)
                 self.assertEqual("command is a relay" in gateway.log(), name == "known")
+
+    def test_G5_an_error_from_a_relay_ends_a_call_only_if_it_rejects_the_request(self):
+        with Gateway(cluster, "timeout", self.relay) as gateway, self.bystander_at(gateway):
+            for error, code in (-32602, 0), (-32001, 7):
+                agent = Agent(gateway)
+                server = agent.call("pid")
+                response = Raw.finish(agent.begin("wait", tag=agent.user, error={"code": error, "message": "failed"}))
+                self.assertEqual(response.error["code"], error)
+                eventually("the tool runs", (self.directory / f"{agent.user}.running").exists)
+                stop_access("revoke", agent.task, code=code)
+                self.assertTrue(is_alive(server))
 
     def test_without_the_detection_a_revocation_names_relays_as_not_supervised(self):
         with Gateway(cluster, "denied", self.relay, more="[server]\nrelay = no\n") as gateway:

@@ -60,7 +60,7 @@ static struct world {
     struct mcp_core *core;
     struct http_listener *listener;
     int64_t elapsed_ms;
-    bool can_kill, is_relayed, is_locked, is_stopped;
+    bool can_kill, is_relayed, is_locked, is_out_of_time, is_stopped;
     size_t n_authzs, n_links, n_session_ids;
     struct client clients[CLIENTS];
     char session_ids[CLIENTS][SESSION_ID_LEN + 1];
@@ -114,6 +114,19 @@ lapse_result __wrap_mcp_access_identify(struct mcp_access *access, struct mcp_ag
     (void)access;
     (void)snprintf(agent->subject, sizeof agent->subject, "user:dev%u", (unsigned)agent->token_sha256[0]);
     return world.is_locked ? lapse_fail(error, LAPSE_PERMISSION_DENIED, "locked") : lapse_ok();
+}
+
+WRAP(mcp_access_charge);
+void __wrap_mcp_access_charge(struct mcp_access *access, uint32_t owner, int64_t began_us)
+{
+    (void)access, (void)owner, (void)began_us;
+}
+
+WRAP(mcp_access_has_time);
+bool __wrap_mcp_access_has_time(const struct mcp_access *access, uint32_t owner)
+{
+    (void)access, (void)owner;
+    return !world.is_out_of_time;
 }
 
 WRAP(mcp_authz_free);
@@ -215,9 +228,9 @@ void __wrap_mcp_retained_expose(struct mcp_retained *retained, const char *reaso
 }
 
 WRAP(mcp_retained_close);
-void __wrap_mcp_retained_close(struct mcp_retained *retained, const char *failure)
+void __wrap_mcp_retained_close(struct mcp_retained *retained, enum lapse_tool_call_outcome outcome, const char *failure)
 {
-    (void)failure;
+    CHECK(outcome != LAPSE_TOOL_CALL_KILLED || (failure == NULL && !world.is_relayed));
     for (struct mcp_authz *next, *authz = retained->authorizations; authz != NULL; authz = next) {
         next = authz->next;
         authz->state = CLOSED;
@@ -287,10 +300,11 @@ static void send_message(void *arg, struct mcp_call *call, const json_t *message
         link->calls[link->n_calls++] = call;
 }
 
-static void stop_call(void *link, struct mcp_call *call, bool enforce)
+static bool stop_call(void *link, struct mcp_call *call, bool enforce)
 {
     (void)link, (void)enforce;
     json_decref(mcp_call_cancellation(call));
+    return world.can_kill;
 }
 
 static void forget_call(void *arg, struct mcp_call *call)
@@ -459,6 +473,7 @@ static void run_event(uint8_t kind, unsigned which, unsigned choice, struct slic
         advance_authz(authzs[which % world.n_authzs], choice);
     } else if (kind == 'L') {
         world.is_locked = choice & 1;
+        world.is_out_of_time = choice & 2;
     } else if (kind == 'T') {
         world.elapsed_ms += 1000LL << choice;
         mcp_core_tick(world.core);

@@ -191,6 +191,7 @@ static void on_request(struct http_connection *http)
     } else if (!run->is_pending) {
         http_respond(http, http->too_long ? 413 : 200, "", "application/json", slice_str("{}"));
     }
+    http_forget_request(http);
 }
 
 static void on_close(struct http_connection *http)
