@@ -9,7 +9,7 @@ import unittest
 import urllib.parse
 import urllib.request
 
-from tests.support.harness import LAPSE, eventually, free_ports
+from tests.support.harness import INTEGRATIONS_LAPSE, eventually, free_ports
 from tests.support.login_cluster import Issuer, LoginCluster
 from tests.support.proxies import Process, shipped, write_nginx
 
@@ -145,7 +145,7 @@ class SharedConsole(unittest.TestCase):
             cls.cluster.dir,
             "env",
             f"RUNTIME_DIRECTORY={cls.files}",
-            LAPSE,
+            INTEGRATIONS_LAPSE,
             "console",
             "--listen",
             f"127.0.0.1:{cls.http_port}",

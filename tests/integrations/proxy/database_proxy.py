@@ -9,7 +9,7 @@ import struct
 import subprocess
 import unittest
 
-from tests.support.harness import LAPSE, Cluster, eventually, free_ports, postgres_programs
+from tests.support.harness import INTEGRATIONS_LAPSE, Cluster, eventually, free_ports, postgres_programs
 from tests.integrations.common.postgres import Postgres, Session
 from tests.support.proxies import Process
 
@@ -43,7 +43,7 @@ class Proxy(Process):
         self.port, self.metrics_port = port or free_ports(1)[0], free_ports(1)[0]
         self.cluster, self.server, self.dir = test.cluster, test.server, test.cluster.dir
         self.statements = self.dir / f"{name}.jsonl"
-        super().__init__(name, self.dir, LAPSE, "proxy", "--config", self.write(name, settings))
+        super().__init__(name, self.dir, INTEGRATIONS_LAPSE, "proxy", "--config", self.write(name, settings))
 
     def write(self, name, settings):
         certificate, key, ca_file = self.cluster.pki.files(self.identity)
