@@ -421,6 +421,10 @@ void link_retire(struct link_connection *connection)
 
 void link_renew(struct client_link *link)
 {
+    struct link_connection *connection;
+    TAILQ_FOREACH (connection, &link->connections, entry)
+        if (connection->is_overtaken)
+            link_retire(connection);
     if (link->current != NULL)
         link_retire(link->current);
     if (link->standby.connection != NULL)
@@ -623,6 +627,31 @@ lapse_result link_connect(struct client_link *link, struct link_endpoint *endpoi
     return result;
 }
 
+/* Returns an overtaken connection to the endpoint that is usable or still opening, or NULL. */
+static struct link_connection *find_overtaken(struct client_link *link, const struct link_endpoint *endpoint)
+{
+    struct link_connection *connection;
+    TAILQ_FOREACH (connection, &link->connections, entry)
+        if (connection->is_overtaken && connection->endpoint == endpoint && !connection->retired &&
+            !connection->closing && grpc_channel_stream(connection->channel) != NULL &&
+            (!connection->is_verified || link_is_usable(link, connection)))
+            break;
+    return connection;
+}
+
+static void resume_overtaken(struct link_connection *connection)
+{
+    struct client_link *link = connection->link;
+    connection->is_overtaken = false;
+    link->current = connection;
+    if (connection->is_verified) {
+        link_verified(connection);
+    } else {
+        link_near_dialled(link);
+        link_standby_schedule(link);
+    }
+}
+
 static void dial_next_endpoint(struct client_link *link)
 {
     struct lapse_error error, named;
@@ -644,6 +673,11 @@ static void dial_next_endpoint(struct client_link *link)
         return;
     }
     struct link_endpoint *endpoint = link->only != NULL ? link->only : next_endpoint(link);
+    struct link_connection *overtaken = find_overtaken(link, endpoint);
+    if (overtaken != NULL) {
+        resume_overtaken(overtaken);
+        return;
+    }
 
     link_refresh(link);
     if (lapse_is_ok(link_connect(link, endpoint, false, &link->current, &error))) {

@@ -39,12 +39,15 @@ struct link_connection {
     struct link_endpoint *endpoint;
     struct grpc_channel *channel;
     uint32_t calls;
-    /* The connection gets no new calls. A connection that is not retired, current, standby, a hedge or a poll is a
-     * scout, which measures the distance to a node. */
+    /* The connection gets no new calls. A connection that is not retired, current, standby, overtaken, a hedge or a
+     * poll is a scout, which measures the distance to a node. */
     bool retired;
     bool closing;
     /* The connection only requests the membership. It never becomes the current connection or measures a distance. */
     bool is_poll;
+    /* The standby connection has replaced this one during its handshake. It stays idle until the link returns to its
+     * endpoint, or until the node closes it. */
+    bool is_overtaken;
     bool is_hedge;            /* The connection is an attempt in parallel to the current one (link_hedge.c). */
     bool is_connected;        /* TCP has connected, and the TLS handshake has started. */
     int64_t connected_ms;     /* Time on the boot clock at which TCP connected. */

@@ -49,7 +49,7 @@ static bool is_much_nearer(int64_t trip_us, int64_t than_us)
 /* Returns whether this is the current connection, or a scout connection that may replace it. */
 static bool is_contender(const struct link_connection *connection)
 {
-    return !connection->retired && !connection->is_poll && !connection->is_hedge &&
+    return !connection->retired && !connection->is_poll && !connection->is_hedge && !connection->is_overtaken &&
            connection != connection->link->standby.connection;
 }
 
@@ -168,7 +168,8 @@ bool link_near_connected(struct link_connection *connection)
         connection->endpoint->trip_us = trip_us;
         connection->endpoint->measured_ms = clock_boot_ms();
     }
-    if (connection->is_poll || connection->is_hedge || connection == link->standby.connection)
+    if (connection->is_poll || connection->is_hedge || connection->is_overtaken ||
+        connection == link->standby.connection)
         return true;
     if (connection == current) {
         if (trip_us > NEAR_US)

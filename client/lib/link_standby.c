@@ -86,6 +86,18 @@ static int64_t slow_after_ms(const struct client_link *link)
     return scale_timeout_ms(link, SLOW_TIMEOUT_DIVISOR);
 }
 
+/* Returns the time until the handshake of the current connection counts as slow, or 0 if it does. The time starts when
+ * TCP has connected. Before that, the round trip is unknown, and link_near.c already tries the other endpoints. */
+static int64_t handshake_remaining_ms(const struct client_link *link)
+{
+    const struct link_connection *current = link->current;
+    const struct stream *stream = grpc_channel_stream(current->channel);
+    if (!current->is_connected || stream == NULL)
+        return max_i64(scale_timeout_ms(link, SILENT_TIMEOUT_DIVISOR), 1);
+    const uint32_t divisor = tls_stream_input_age_ms(stream) < 0 ? SILENT_TIMEOUT_DIVISOR : SLOW_TIMEOUT_DIVISOR;
+    return max_i64(current->connected_ms + scale_timeout_ms(link, divisor) - clock_boot_ms(), 0);
+}
+
 static uint32_t overdue_after_ms(const struct client_link *link)
 {
     return (uint32_t)(OVERDUE_FACTOR * slow_after_ms(link));
@@ -141,26 +153,6 @@ static struct link_endpoint *choose_endpoint(const struct client_link *link)
             best = endpoint;
     }
     return best;
-}
-
-/* Returns the time until the handshake of the current connection counts as slow, or 0 if it does. The time starts when
- * TCP has connected. Before that, the round trip is unknown, and link_near.c already tries the other endpoints.
- *
- * A fast node that cannot serve the client must not keep replacing the handshake of a slower, healthy node. The time is
- * therefore the connect timeout if the other node has already failed in this round of attempts. Otherwise it doubles
- * with each failed round, up to that timeout. */
-static int64_t handshake_remaining_ms(const struct client_link *link)
-{
-    const struct link_connection *current = link->current;
-    const struct stream *stream = grpc_channel_stream(current->channel);
-    if (!current->is_connected || stream == NULL)
-        return max_i64(scale_timeout_ms(link, SILENT_TIMEOUT_DIVISOR), 1);
-    const uint32_t divisor = tls_stream_input_age_ms(stream) < 0 ? SILENT_TIMEOUT_DIVISOR : SLOW_TIMEOUT_DIVISOR;
-    const struct link_endpoint *other = choose_endpoint(link);
-    int64_t limit_ms = scale_timeout_ms(link, 1);
-    if (other == NULL || !other->has_failed)
-        limit_ms = min_i64(scale_timeout_ms(link, divisor) << link->rounds, limit_ms);
-    return max_i64(current->connected_ms + limit_ms - clock_boot_ms(), 0);
 }
 
 static void back_off(struct client_link *link, struct link_endpoint *endpoint, int64_t least_ms)
@@ -277,7 +269,9 @@ void link_standby_detach(struct client_link *link)
         grpc_request_cancel(call);
 }
 
-/* Makes the standby connection the current one. The previous one, if any, is closed, so its calls are retried. */
+/* Makes the standby connection the current one. The previous one, if it is open, is closed, so its calls are retried.
+ * An incomplete handshake continues, for the next attempt at its endpoint. Otherwise a fast node that cannot serve the
+ * client, such as one without a quorum, would replace every handshake at a slower, healthy node. */
 static void move_to_standby(struct client_link *link)
 {
     struct link_connection *previous = link->current;
@@ -287,8 +281,11 @@ static void move_to_standby(struct client_link *link)
         link_near_failed(previous);
         previous->endpoint->has_failed = true;
         link->failures += link->failures < UINT32_MAX;
-        link_reject(previous, "the node does not respond");
-        link_retire(previous);
+        previous->is_overtaken = !previous->is_verified;
+        if (!previous->is_overtaken) {
+            link_reject(previous, "the node does not respond");
+            link_retire(previous);
+        }
     }
     /* All points of a failed node move at the same time. Their TLS handshakes would delay the registrations that
      * revocations are waiting for. */

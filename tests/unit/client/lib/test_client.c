@@ -434,7 +434,7 @@ Test(client, a_call_fails_over_when_a_node_is_unavailable)
     fake_cluster_free(cluster);
 }
 
-Test(client, a_call_reaches_a_slow_node_although_a_failing_node_completes_each_handshake_first)
+static void expect_call_reaches_slow_node(uint32_t connect_timeout_ms)
 {
     static const enum fake_mode failing[] = {FAKE_UNAVAILABLE, FAKE_HANGS_UP};
     for (size_t i = 0; i < ARRAY_LEN(failing); i++) {
@@ -442,11 +442,21 @@ Test(client, a_call_reaches_a_slow_node_although_a_failing_node_completes_each_h
         struct lapse_error error;
         fake_node_set_mode(fake_node_start(cluster, 0), failing[i]);
         fake_node_set_mode(fake_node_start_second(cluster), FAKE_ACCEPTS_SLOWLY);
-        struct lapse_client *client = connect_on(NULL, cluster, fake_endpoints(cluster), 0);
+        struct lapse_client *client = connect_on(NULL, cluster, fake_endpoints(cluster), connect_timeout_ms);
         expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
         lapse_client_free(client);
         fake_cluster_free(cluster);
     }
+}
+
+Test(client, a_call_reaches_a_slow_node_although_a_failing_node_completes_each_handshake_first)
+{
+    expect_call_reaches_slow_node(0);
+}
+
+Test(client, a_call_reaches_a_slow_node_whose_handshake_outlasts_the_connect_timeout)
+{
+    expect_call_reaches_slow_node(100);
 }
 
 /* The node's network thread still runs, so the connection appears healthy although calls get no response. */
