@@ -16,9 +16,9 @@
 #define SLOW_START_DOUBLINGS_MAX 3
 /* If an iteration of the guard's loop starts more than this late, the thread is assumed to have been starved of CPU. */
 #define LATE_US 100000
-/* Within GUARD_TAKEOVER_MS, a restarted agent tries other nodes after this silence, which is slightly longer than a
- * handshake over the slowest link of the operating envelope. */
-#define TAKEOVER_SILENCE_US 750000
+/* Within GUARD_TAKEOVER_MS of its start, a point can try other nodes after this silence, which is slightly longer than
+ * a handshake over the slowest link of the operating envelope. */
+#define START_SILENCE_US 750000
 
 /* --- The stream's progress ---------------------------------------------------------------------------------------- */
 
@@ -154,7 +154,8 @@ void guard_failover_start(struct lapse_guard *guard)
 {
     static const struct pending_ops ops = {open_stream, give_up, on_failure};
     guard->failover.pending.ops = &ops;
-    guard->failover.started_us = guard_now_us(guard);
+    /* The first iteration is due now. Any earlier time would count as a delay of this thread, and extend the wait. */
+    guard->due_us = guard->failover.started_us = guard_now_us(guard);
     restart_wait(guard);
     /* Large deployments use long leases, and a restarted node there needs longer to readmit its points. */
     link_set_search_interval(guard->client->link, 3 * guard->settings.lease_ms);
@@ -212,13 +213,14 @@ static int64_t compute_timeout(const struct lapse_guard *guard, const char **rea
     return at_us + min_i64(wait->late_us, lease_us);
 }
 
-/* Returns the timeout `at_us`, or an earlier one if checks and sessions of a predecessor await the first lease. */
-static int64_t shorten_for_takeover(const struct lapse_guard *guard, int64_t at_us)
+/* Returns the timeout `at_us`, or an earlier one if a starting point has no connection, or if checks and sessions of a
+ * predecessor await the first lease. */
+static int64_t shorten_for_start(const struct lapse_guard *guard, int64_t at_us)
 {
-    const int64_t silent_us =
-        max_i64(guard->failover.wait.step_us, guard->stream.last_contact_us) + TAKEOVER_SILENCE_US;
-    const bool is_urgent =
-        guard->handover.sessions_until_us != 0 && silent_us < guard->failover.started_us + GUARD_TAKEOVER_MS * 1000;
+    const int64_t silent_us = max_i64(guard->failover.wait.step_us, guard->stream.last_contact_us) + START_SILENCE_US;
+    const bool is_connecting = guard->state.time_us == 0 && guard->stream.state == GUARD_STREAM_CLOSED;
+    const bool is_urgent = (is_connecting || guard->handover.sessions_until_us != 0) &&
+                           silent_us < guard->failover.started_us + GUARD_TAKEOVER_MS * 1000;
     return is_urgent && at_us != INT64_MAX ? min_i64(at_us, silent_us) : at_us;
 }
 
@@ -242,7 +244,7 @@ int64_t guard_failover_check(struct lapse_guard *guard, int64_t now_us)
     /* Extend the wait by this thread's delay, plus some time to read the messages that have arrived meanwhile. */
     if (now_us - LATE_US > guard->due_us)
         guard->failover.wait.late_us += now_us - guard->due_us + LATE_US;
-    const int64_t at_us = shorten_for_takeover(guard, compute_timeout(guard, &reason));
+    const int64_t at_us = shorten_for_start(guard, compute_timeout(guard, &reason));
     const int64_t interval_us = now_us < at_us ? 0 : guard_hedge_interval_us(guard->state.valid_until_us - now_us);
     report_overdue(guard, now_us >= at_us, reason);
     link_hedge(guard->client->link, (uint32_t)(interval_us / 1000));

@@ -1,6 +1,9 @@
 /* Tests lapse_guard_* against nodes that revoke grants, lag, send invalid data, stop responding or crash
  * (fake_enforcement.h). In every case, the guard must never permit access that has ended, must confirm only what it
  * enforces, and must recover automatically. */
+#include <netinet/in.h>
+#include <poll.h>
+
 #include "net/tls/tls_internal.h"
 #include "proto/api/encode.h"
 #include "tests/unit/client/lib/guard_fixture.h"
@@ -544,6 +547,49 @@ Test(guard, keeps_its_stream_while_no_node_admits_it_and_resumes_there)
     SET(f.edge, ttl_ms, 3000);
     ready(&f);
     expect(permits(&f));
+    end(&f);
+}
+
+/* The frozen node is a socket whose connections only the kernel accepts. With this lease, the usual wait for a node is
+ * longer than the handshake timeout. */
+Test(guard, a_starting_guard_registers_elsewhere_before_its_handshake_at_a_frozen_node_times_out)
+{
+    struct fixture f;
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof address;
+    const int frozen = socket(AF_INET, SOCK_STREAM, 0);
+    char endpoints[64];
+    expect(bind(frozen, (struct sockaddr *)&address, len) == 0 && listen(frozen, 8) == 0);
+    expect_eq(getsockname(frozen, (struct sockaddr *)&address, &len), 0);
+    for (bool has_chosen_frozen = false; !has_chosen_frozen; end(&f)) {
+        prepare(&f);
+        (void)snprintf(endpoints, sizeof endpoints, "127.0.0.1:%u,%s", ntohs(address.sin_port),
+                       fake_edge_endpoints(f.edge));
+        f.options.client.endpoints = endpoints;
+        f.options.lease_ms = 60000;
+        fake_edge_mute(f.node, true); /* A lease renewal would close the other connections. */
+        open_guard(&f);
+        WAIT_UNTIL(fake_edge_streams(f.node) > 0);
+        has_chosen_frozen = poll(&(struct pollfd){.fd = frozen, .events = POLLIN}, 1, 0) == 1;
+        if (has_chosen_frozen) {
+            struct pollfd handshake = {.fd = accept(frozen, NULL, NULL), .events = POLLRDHUP};
+            expect_eq(poll(&handshake, 1, 0), 0, "the guard has waited for the handshake timeout");
+            expect_eq(close(handshake.fd), 0);
+        }
+    }
+    expect_eq(close(frozen), 0);
+}
+
+Test(guard, the_time_before_its_start_does_not_count_as_a_delay_of_its_thread)
+{
+    struct fixture f;
+    prepare(&f);
+    fake_edge_stop(f.node); /* A stream would restart the wait. */
+    const int64_t opened_ms = clock_boot_ms();
+    open_guard(&f);
+    WAIT_UNTIL(strstr(status_of(&f).message, "127.0.0.1") != NULL);
+    const int64_t late_ms = f.guard->failover.wait.late_us / 1000;
+    expect_leq(late_ms, 2 * (clock_boot_ms() - opened_ms + 1), "a real delay counts at most twice");
     end(&f);
 }
 
