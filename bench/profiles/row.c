@@ -24,6 +24,7 @@
 #define ROUND_S_MAX 120
 #define STANDBY_TIMEOUT_MS 10000
 #define POLL_MS 100
+#define REVOKE_CALLS_METRIC "grpc_server_started_total{grpc_service=\"lapse.v1.Grants\",grpc_method=\"Revoke\"}"
 
 enum cpu_user { CPU_NODES, CPU_POINTS, CPU_GENERATOR, CPU_RELAY, CPU_OTHER, CPU_USERS };
 
@@ -31,7 +32,7 @@ static const char *const stage_names[STAGES] = {"first", "last", "enforced"};
 
 /* Counters of the cluster. A counter that the system does not report is NAN, and so is every sum that includes it. */
 struct counters {
-    double term, entries, syncs;
+    double term, entries, syncs, revoke_calls;
 };
 
 struct row {
@@ -49,9 +50,9 @@ struct row {
     struct monitor *monitor; /* Set only for a running cluster, whose row has one round. */
     struct workload_counts counts;
     int64_t duration_ns, cpu_ns[CPU_USERS];
-    double needless_elections, entries, syncs, backlog_growth; /* NAN if unknown. */
-    double second_streams;                                     /* The smallest number before a fault; NAN if unknown. */
-    uint32_t points_at_victim;                                 /* The sum over the rounds. */
+    double needless_elections, entries, syncs, revoke_calls, backlog_growth; /* NAN if unknown. */
+    double second_streams;     /* The smallest number before a fault; NAN if unknown. */
+    uint32_t points_at_victim; /* The sum over the rounds. */
 };
 
 /* --- CPU time ----------------------------------------------------------------------------------------------------- */
@@ -178,7 +179,7 @@ static lapse_result read_counters(struct system *system, struct counters *counte
     if (!lapse_is_ok(result))
         return result;
     *counters = (struct counters){read_metric(system, leader, "elections"), read_metric(system, leader, "entries"),
-                                  sum_metric(system, "syncs")};
+                                  sum_metric(system, "syncs"), sum_metric(system, REVOKE_CALLS_METRIC)};
     return result;
 }
 
@@ -264,6 +265,7 @@ static void record_counters(struct row *row, const struct round *round, const st
     row->needless_elections += needless < 0 ? 0 : needless;
     row->entries += after->entries - before->entries;
     row->syncs += after->syncs + round->exited_syncs - before->syncs;
+    row->revoke_calls += after->revoke_calls - before->revoke_calls;
 }
 
 static lapse_result run_workload(struct row *row, struct round *round, struct lapse_error *error)
@@ -291,7 +293,7 @@ static lapse_result run_round(struct row *row, struct lapse_error *error)
     const bool is_own_cluster = workload->bench->options.endpoints == NULL;
     const bool has_backlog =
         is_own_cluster && workload->fleet != NULL && !row->options->has_agents && row->options->fault->run == NULL;
-    struct counters before, after = {NAN, NAN, NAN};
+    struct counters before, after = {NAN, NAN, NAN, NAN};
     struct backlog_start start;
     struct disk_probe *probe = NULL;
     lapse_result result = workload->ops->prepare(workload, workload->rate * seconds, error);
@@ -455,6 +457,9 @@ static void add_cost(const struct row *row, json_t *json)
     set_real(cost, "entries", row->entries / n);
     set_real(cost, "syncs", row->syncs / n);
     set_real(cost, "cpu", report_ms(row->cpu_ns[CPU_NODES]) / n);
+    /* A node that restarts loses its counter, so only a row without a fault has all calls. */
+    if (row->options->fault->run == NULL)
+        set_real(cost, "calls", row->revoke_calls / n);
     json_object_set_new(json, "cost", cost);
 }
 

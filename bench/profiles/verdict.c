@@ -16,6 +16,9 @@
 #define COMPETITOR_SHARE 0.25
 /* At this mean usage, the machine is overloaded, whichever processes use it. */
 #define MACHINE_OVERLOADED 0.9
+/* A sync of the disk probe is a pause if it lasts this long, and this multiple of the probe's median. */
+#define DISK_PAUSE_MS_MIN 20.0
+#define DISK_PAUSE_FACTOR 10.0
 /* A step of the capacity curve is saturated if its p99 exceeds this time, or if the backlog of unrecorded session
  * reports grows by more than this share of the reports. */
 #define SATURATED_MS 1000.0
@@ -53,6 +56,12 @@ static const char *find_bottleneck(const json_t *row, long cores)
     if (other >= COMPETITOR_SHARE * (double)cores)
         return "other processes competed for the CPU";
     return generator + relay >= COMPETITOR_SHARE * (double)cores ? "the benchmark competed for the CPU" : NULL;
+}
+
+static bool has_disk_pause(const json_t *row)
+{
+    return result_number(row, "disk_probe.max") >=
+           fmax(DISK_PAUSE_MS_MIN, DISK_PAUSE_FACTOR * result_number(row, "disk_probe.p50"));
 }
 
 static void check_count(json_t *reasons, double count, double limit, const char *what)
@@ -122,6 +131,8 @@ void verdict_judge_row(json_t *row, const struct fault *fault, const struct benc
     const bool has_error = result_get(row, "error") != NULL;
     if (bottleneck != NULL)
         json_object_set_new(row, "bottleneck", json_string(bottleneck));
+    if (has_disk_pause(row))
+        json_object_set_new(row, "disturbed", json_true());
     if (!has_error && !result_is(row, "system", "lapse"))
         return;
     json_t *reasons = json_array();
@@ -238,7 +249,7 @@ static void describe_limits(const json_t *result, const struct totals *totals, j
 {
     const char *file_system = result_text(result, "machine.file_system"), *first_overload = NULL;
     const json_t *row;
-    unsigned overloaded = 0;
+    unsigned overloaded = 0, disturbed = 0;
     if (totals->with_targets < totals->judged)
         json_array_append_new(summary, totals->with_targets == 0
                                            ? json_string("No latency target applied, so only correctness was judged.")
@@ -248,11 +259,15 @@ static void describe_limits(const json_t *result, const struct totals *totals, j
         const char *overload = find_overload(row, result_number(result, "machine.cores"));
         if (overload != NULL && overloaded++ == 0)
             first_overload = overload;
+        disturbed += json_is_true(result_get(row, "disturbed"));
     }
     if (overloaded > 0)
         json_array_append_new(
             summary, json_sprintf("The machine was overloaded during %u %s (%s), so those latencies may be too high.",
                                   overloaded, overloaded == 1 ? "row" : "rows", first_overload));
+    if (disturbed > 0)
+        json_array_append_new(
+            summary, json_sprintf("A pause of the disk disturbed %u %s.", disturbed, disturbed == 1 ? "row" : "rows"));
     if (report_is_in_memory(file_system) && !result_is_running_cluster(result))
         json_array_append_new(summary, json_sprintf(REPORT_IN_MEMORY_FORMAT, file_system));
 }

@@ -187,7 +187,7 @@ json_t *comparison_list_conditions(const json_t *baseline, const json_t *result)
                       {"commit", "Time for one commit, ms"},
                       {"systems", "Cluster"},
                       {"profiles", "Profile"}};
-    static const char *const row_conditions[] = {"rate", "bottleneck", "observation"};
+    static const char *const row_conditions[] = {"rate", "bottleneck", "disturbed", "observation"};
     json_t *table = json_pack("[[s,s,s]]", "Condition that differs", "Baseline", "This run");
     const json_t *row;
     char system[RESULT_TEXT_SIZE];

@@ -116,12 +116,17 @@ static void format_cpu(const json_t *row, const char *path, char out[CELL_SIZE])
              result_number(cpu, "other"));
 }
 
+/* Writes the row's verdict, followed by the circumstances that limit its meaning. */
 static void format_result(const json_t *row, const char *path, char out[CELL_SIZE])
 {
-    const char *bottleneck = result_text(row, "bottleneck");
-    snprintf(out, CELL_SIZE, "%s%s%s%s", result_text(row, path),
-             json_is_true(result_get(row, "saturated")) ? ", saturated" : "",
-             *bottleneck != '\0' && result_get(row, path) != NULL ? "; " : "", bottleneck);
+    const char *remarks[] = {json_is_true(result_get(row, "disturbed")) ? "disturbed by a disk pause" : "",
+                             result_text(row, "bottleneck")};
+    (void)path;
+    snprintf(out, CELL_SIZE, "%s%s", result_text(row, "result"),
+             json_is_true(result_get(row, "saturated")) ? ", saturated" : "");
+    for (size_t i = 0; i < ARRAY_LEN(remarks); i++)
+        if (*remarks[i] != '\0')
+            cstr_append(out, CELL_SIZE, "%s%s", *out != '\0' ? "; " : "", remarks[i]);
 }
 
 /* --- Tables ------------------------------------------------------------------------------------------------------- */
@@ -268,7 +273,8 @@ static const struct table tables[] = {
       DISK_COLUMN,
       COST_COLUMN,
       {"Needless elections", "needless_elections", format_elections},
-      {"Incomplete", "incomplete", format_count}}},
+      {"Incomplete", "incomplete", format_count},
+      {"Remark", "disturbed", format_result}}},
     {"recovery",
      "Faults and recovery",
      has_fault_on_lapse,

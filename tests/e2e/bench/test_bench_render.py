@@ -63,6 +63,15 @@ def test_the_markdown_tables_show_the_time_above_the_floor(tmp_path):
     assert "| Leader frozen | 100 | +2.5 | +50 | +1,200 | -1.0 |" in (tmp_path / "tables").read_text()
 
 
+@pytest.mark.parametrize("is_disturbed", [False, True])
+def test_a_disturbed_row_is_marked_and_keeps_its_figures(tmp_path, is_disturbed):
+    result = create_result(result="fail", enforced={"p50": 85, "p99": 220, "max": 269}, disturbed=is_disturbed or None)
+    (tmp_path / "result").write_text(json.dumps(result))
+    run(BENCH, "render", "--from", "result", "--markdown", "tables", cwd=tmp_path)
+    [line] = [line for line in (tmp_path / "tables").read_text().splitlines() if "| 85 / 220 / 269 |" in line]
+    assert line.endswith("| fail; disturbed by a disk pause |" if is_disturbed else "| fail |")
+
+
 def test_only_the_conditions_that_differ_are_listed(compare):
     baseline = json.loads((ROOT / "docs/reference/performance.json").read_text())
     result = copy.deepcopy(baseline)
@@ -84,6 +93,7 @@ def test_only_the_conditions_that_differ_are_listed(compare):
         ({"enforced": {"max": 1028}}, "at most 1,028 ms"),
         ({"targets": None}, "No latency target applied"),
         ({"bottleneck": "the relay forwarded data late"}, "The machine was overloaded"),
+        ({"disturbed": True}, "A pause of the disk disturbed 1 row."),
         ({"cpu": {"nodes": 1.5, "points": 0.4}}, "The machine was overloaded"),
         ({"profile": "running cluster", "observation": "node 2 unreachable, " * 80 + "election"}, "election."),
     ],

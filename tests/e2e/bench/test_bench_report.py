@@ -107,6 +107,7 @@ class ReportTest(unittest.TestCase):
                 if fault not in ("none", "rolling-restart"):
                     self.assertGreaterEqual(row["points_at_failed_node"], 1)
         self.assertEqual(rows["none"]["enforced"]["n"], rows["none"]["revocations"])
+        self.assertGreaterEqual(rows["none"]["cost"]["calls"], 1)
         self.assertLess(rows["leader-killed"]["enforced"]["n"], rows["leader-killed"]["revocations"])
         self.assertGreaterEqual(rows["slow-disk"]["enforced"]["max"], 2 * SYNC_DELAY_MS)
         self.assertGreaterEqual(rows["slow-disk"]["floor"], FARTHEST_MS + 2 * SYNC_DELAY_MS)

@@ -60,18 +60,29 @@ Test(verdict, only_the_capacity_curve_may_reject_revocations)
     expect_result(TARGET_NONE, "{\"incomplete\": 6, \"rejected\": 5, \"profile\": \"capacity\"}", "fail");
 }
 
-static bool is_saturated(const char *changes)
+static bool is_marked(const char *mark, const char *changes)
 {
     json_t *row = judge(TARGET_NONE, changes);
-    const bool result = json_is_true(result_get(row, "saturated"));
+    const bool result = json_is_true(result_get(row, mark));
     json_decref(row);
     return result;
 }
 
 Test(verdict, a_growing_backlog_of_reports_is_saturation_although_revocations_are_fast)
 {
-    expect(!is_saturated("{\"profile\": \"capacity\", \"backlog_growth\": 0.05}"));
-    expect(is_saturated("{\"profile\": \"capacity\", \"backlog_growth\": 0.06}"));
+    expect(!is_marked("saturated", "{\"profile\": \"capacity\", \"backlog_growth\": 0.05}"));
+    expect(is_marked("saturated", "{\"profile\": \"capacity\", \"backlog_growth\": 0.06}"));
+}
+
+Test(verdict, a_pause_of_the_disk_marks_a_row_as_disturbed_and_does_not_change_its_verdict)
+{
+    expect(is_marked("disturbed", "{\"disk_probe\": {\"p50\": 0.4, \"max\": 20}}"));
+    expect(is_marked("disturbed", "{\"disk_probe\": {\"p50\": 0.4, \"max\": 20}, \"system\": \"etcd\"}"));
+    expect(!is_marked("disturbed", "{\"disk_probe\": {\"p50\": 0.4, \"max\": 19}}"));
+    expect(!is_marked("disturbed", "{\"disk_probe\": {\"p50\": 8, \"max\": 79}}"), "this disk is always slow");
+    expect(!is_marked("disturbed", "{\"disk_probe\": null}"));
+    expect_result(TARGET_KILL, "{\"disk_probe\": {\"max\": 159}, \"slowest\": {\"enforced\": {\"median\": 145}}}",
+                  "fail");
 }
 
 Test(verdict, a_latency_that_the_benchmark_may_have_caused_is_no_result)
