@@ -236,6 +236,7 @@ static void on_link_hedge(void *arg, struct link_connection *connection)
 static void on_link_standby(void *arg)
 {
     struct lapse_client *client = arg;
+    copy_queue_schedule(&client->copies);
     if (client->on_standby != NULL && !client->ending)
         client->on_standby(client->on_move_arg);
 }
@@ -288,6 +289,7 @@ static void on_deferred(struct client_deferred *deferred)
         uv_loop_t *loop = client_thread_loop(client->thread);
         client->started = true;
         CHECK(uv_timer_init(loop, &client->timer) == 0);
+        copy_queue_start(&client->copies, loop, call_send_copy);
         link_start(client->link, loop);
     } else if (uv_is_closing((uv_handle_t *)&client->timer)) {
         return;
@@ -306,6 +308,7 @@ static void on_deferred(struct client_deferred *deferred)
             give_up(client, pending, &cancelled);
         call_end_all(client);
         watch_end_all(client);
+        copy_queue_close(&client->copies);
         link_close(client->link);
     }
 }

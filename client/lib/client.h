@@ -14,6 +14,7 @@
 #include <uv.h>
 
 #include "client/lib/client_thread.h"
+#include "client/lib/copy_queue.h"
 #include "client/lib/link.h"
 #include "client/rpc.h"
 
@@ -60,8 +61,9 @@ struct lapse_client {
     struct pending_queue waiting;
     struct watch_list watches; /* All watches that have not finished. */
     TAILQ_HEAD(, lapse_call) running;
-    bool started;        /* The client's callback (`deferred`) has run at least once on its thread. */
-    _Atomic bool ending; /* The client is shutting down. Written by its thread, and read by any thread. */
+    struct copy_queue copies; /* The running revocations that have not been copied. */
+    bool started;             /* The client's callback (`deferred`) has run at least once on its thread. */
+    _Atomic bool ending;      /* The client is shutting down. Written by its thread, and read by any thread. */
 
     pthread_mutex_t lock; /* Protects the four members below. */
     STAILQ_HEAD(, client_task) tasks;
@@ -118,6 +120,8 @@ void client_process_queue(struct lapse_client *client);
 /* Cancel the running calls (call.c) and watches (watch.c) at shutdown. The client itself cancels the waiting ones. */
 void call_end_all(struct lapse_client *client);
 void watch_end_all(struct lapse_client *client);
+/* call.c: implements copy_sender. */
+bool call_send_copy(struct copy_entry *entry);
 /* call.c: returns whether a running call has delivered messages and could not be retried at another node. */
 bool call_has_partial_stream(const struct lapse_client *client);
 /* watch.c: returns whether a watch is receiving a snapshot, which would restart at another node. */

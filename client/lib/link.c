@@ -734,7 +734,8 @@ static lapse_result call_on(struct client_link *link, const char *path, const ch
     lapse_result result =
         grpc_channel_call(chosen->channel, path, trace, message, more, timeout_ms, handler, owner, request);
     if (lapse_is_ok(result)) {
-        if (chosen->calls++ == 0 && chosen == link->current)
+        /* A permanent standby connection is already scheduled, and each short call would postpone it. */
+        if (chosen->calls++ == 0 && chosen == link->current && !link->standby.is_permanent)
             link_standby_schedule(link);
         *connection = chosen;
     }

@@ -102,6 +102,9 @@ void link_set_lease(struct client_link *link, int64_t ttl_ms);
  * copied. */
 void link_set_standby(struct client_link *link, uint32_t window_ms, const uint8_t instance[16]);
 
+/* Makes a plain client's link keep a standby connection from now on, even while no call is slow. */
+void link_keep_standby(struct client_link *link);
+
 /* Returns whether the link has a usable standby connection, on which it has sent its Cluster.Standby call. */
 bool link_has_standby(struct client_link *link);
 /* Like link_stream, on the standby connection, which must exist. The call continues if the link moves to that
@@ -110,6 +113,10 @@ bool link_has_standby(struct client_link *link);
 lapse_result link_standby_stream(struct client_link *link, const char *path, struct slice message,
                                  const struct grpc_request_handler *handler, void *owner, struct grpc_request **request,
                                  struct link_connection **connection) LAPSE_MUST_USE;
+/* Like link_standby_stream, for a unary call. */
+lapse_result link_standby_call(struct client_link *link, const char *path, struct slice message, int64_t timeout_ms,
+                               const struct grpc_request_handler *handler, void *owner,
+                               struct grpc_request **request) LAPSE_MUST_USE;
 
 /* Makes a guard's link offer further connections through on_hedge, about one per `interval_ms` and within the retry
  * budget. The current connection is not affected. An interval of 0 suspends the offers, and keeps the connections. */

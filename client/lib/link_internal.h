@@ -92,6 +92,7 @@ struct link_standby {
     /* For a guard, the period within which it opens the standby connection; see link_set_standby. */
     uint32_t window_ms;
     uint8_t instance[16];
+    bool is_permanent; /* See link_keep_standby. */
 };
 
 struct link_hedging {

@@ -1,7 +1,8 @@
 /* The standby connection, with which the link leaves a frozen or partitioned node quickly (docs/concepts/failover.md).
  *
- * A guard keeps one if its node requests it. Any other client opens one when a handshake or a call is slow; a watch is
- * such a call. The standby connection becomes the current one in four cases:
+ * A guard keeps one if its node requests it, and so does a client that revokes repeatedly. Any other client opens one
+ * when a handshake or a call is slow; a watch is such a call. The standby connection becomes the current one in four
+ * cases:
  *
  *   - Its node sends a hint that the current node is silent. The open calls are retried with their request IDs.
  *   - It opens while the handshake of the current connection is still incomplete.
@@ -54,7 +55,7 @@ static bool is_wanted(const struct client_link *link)
         return false;
     if (link->confirms_nodes)
         return link->standby.window_ms != 0 && current->is_verified;
-    return !current->is_verified || current->calls > 0;
+    return !current->is_verified || current->calls > 0 || link->standby.is_permanent;
 }
 
 /* Closes the standby connection without counting a failure. */
@@ -207,6 +208,14 @@ void link_set_standby(struct client_link *link, uint32_t window_ms, const uint8_
         return;
     memcpy(standby->instance, instance, sizeof standby->instance);
     drop_standby(link);
+    link_standby_schedule(link);
+}
+
+void link_keep_standby(struct client_link *link)
+{
+    if (link->confirms_nodes || link->standby.is_permanent)
+        return;
+    link->standby.is_permanent = true;
     link_standby_schedule(link);
 }
 
@@ -390,7 +399,7 @@ void link_standby_update(struct client_link *link)
         start_call(link);
 }
 
-/* --- Streams on the standby connection ---------------------------------------------------------------------------- */
+/* --- Calls on the standby connection ------------------------------------------------------------------------------ */
 
 bool link_has_standby(struct client_link *link)
 {
@@ -404,4 +413,12 @@ lapse_result link_standby_stream(struct client_link *link, const char *path, str
     CHECK(link->standby.call != NULL);
     *connection = link->standby.connection;
     return grpc_channel_call((*connection)->channel, path, NULL, message, true, -1, handler, owner, request);
+}
+
+lapse_result link_standby_call(struct client_link *link, const char *path, struct slice message, int64_t timeout_ms,
+                               const struct grpc_request_handler *handler, void *owner, struct grpc_request **request)
+{
+    CHECK(link->standby.call != NULL);
+    return grpc_channel_call(link->standby.connection->channel, path, NULL, message, false, timeout_ms, handler, owner,
+                             request);
 }

@@ -198,7 +198,10 @@ lapse_result lapse_complete(struct lapse_client *client, const struct lapse_end_
  *   ABORTED, LAPSE_OUTCOME_FAILED              The named points could not verify that a session was terminated.
  *   ABORTED, LAPSE_OUTCOME_NOT_ENDED           Existing sessions may still be open at the named points.
  *
- * Retry with the same request_id to wait again. */
+ * Retry with the same request_id to wait again.
+ *
+ * From its second revocation, a client keeps a connection to a second node, and also sends a slow revocation there.
+ * `replayed` can then be set although the request_id is new. */
 lapse_result lapse_revoke(struct lapse_client *client, const struct lapse_end_args *args, uint32_t timeout_ms,
                           struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 

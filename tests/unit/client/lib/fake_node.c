@@ -36,6 +36,9 @@ struct fake_node {
     _Atomic int mode;
     _Atomic bool stop;
     bool stopping;
+    struct grpc_call *held; /* See FAKE_HOLDS. */
+    lapse_v1_EndRequest held_request;
+    _Atomic bool is_releasing;
     _Atomic uint32_t calls, accepted, handshakes, open_watches, open_standbys;
     TAILQ_HEAD(, connection) connections;
     TAILQ_HEAD(, watch) watches;
@@ -99,8 +102,9 @@ static void hang_up(struct grpc_call *call)
 static bool apply_fault(struct grpc_call *call)
 {
     struct fake_node *node = node_of(call);
-    atomic_fetch_add(&node->calls, 1);
-    switch (atomic_load(&node->mode)) {
+    const int mode = atomic_load(&node->mode);
+    atomic_fetch_add(&node->calls, call != node->held);
+    switch (mode) {
     case FAKE_UNAVAILABLE:
         grpc_call_finish(call, LAPSE_UNAVAILABLE, "no leader");
         return true;
@@ -133,17 +137,13 @@ static bool write_once(struct fake_cluster *cluster, const char *request_id)
     return true;
 }
 
-static void on_revoke(struct grpc_call *call, struct slice message)
+static void respond_to_revocation(struct grpc_call *call, const lapse_v1_EndRequest *request)
 {
     struct fake_node *node = node_of(call);
-    static __thread lapse_v1_EndRequest request;
     struct buf answer;
     struct grant grant;
-    if (apply_fault(call))
-        return;
-    CHECK(lapse_is_ok(proto_decode(lapse_v1_EndRequest_fields, message, &request, NULL)));
     pthread_mutex_lock(&node->cluster->lock);
-    bool fresh = write_once(node->cluster, request.request_id);
+    bool fresh = write_once(node->cluster, request->request_id);
     struct response_position position = point_now(node->cluster);
     pthread_mutex_unlock(&node->cluster->lock);
     if (atomic_load(&node->mode) == FAKE_HANGS_UP) {
@@ -152,12 +152,28 @@ static void on_revoke(struct grpc_call *call, struct slice message)
     }
     grant_of(7, &grant);
     grant.state = GRANT_REVOKED;
-    grant.reason = slice_str(request.reason);
+    grant.reason = slice_str(request->reason);
     buf_init(&answer, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(PROTO_ENCODE(&answer, mutation_response, PROTO_POINT(position), .grant = &grant,
                                    .replayed = !fresh, .barrier = NULL)));
     grpc_call_reply(call, buf_slice(&answer));
     buf_free(&answer);
+}
+
+static void on_revoke(struct grpc_call *call, struct slice message)
+{
+    struct fake_node *node = node_of(call);
+    static __thread lapse_v1_EndRequest request;
+    const bool holds = atomic_load(&node->mode) == FAKE_HOLDS;
+    if (apply_fault(call))
+        return;
+    CHECK(lapse_is_ok(proto_decode(lapse_v1_EndRequest_fields, message, &request, NULL)));
+    if (holds) {
+        node->held = call;
+        node->held_request = request;
+    } else {
+        respond_to_revocation(call, &request);
+    }
 }
 
 static void on_get(struct grpc_call *call, struct slice message)
@@ -388,7 +404,8 @@ static void on_standby_close(struct grpc_call *call)
 
 static void on_call_close(struct grpc_call *call)
 {
-    (void)call;
+    if (node_of(call)->held == call)
+        node_of(call)->held = NULL;
 }
 
 static const struct grpc_method methods[] = {
@@ -479,6 +496,12 @@ static void on_wake(uv_async_t *async)
             stop_now(node);
         return;
     }
+    if (atomic_load(&node->is_releasing)) {
+        if (node->held != NULL && !apply_fault(node->held))
+            respond_to_revocation(node->held, &node->held_request);
+        node->held = NULL;
+        atomic_store(&node->is_releasing, false);
+    }
     pthread_mutex_lock(&node->cluster->lock);
     for (watch = TAILQ_FIRST(&node->watches); watch != NULL; watch = TAILQ_NEXT(watch, entry))
         push_events(node, watch);
@@ -552,6 +575,15 @@ uint16_t fake_node_port(const struct fake_node *node)
 void fake_node_set_mode(struct fake_node *node, enum fake_mode mode)
 {
     atomic_store(&node->mode, (int)mode);
+}
+
+void fake_node_release(struct fake_node *node, enum fake_mode mode)
+{
+    fake_node_set_mode(node, mode);
+    atomic_store(&node->is_releasing, true);
+    CHECK(uv_async_send(&node->wake) == 0);
+    while (atomic_load(&node->is_releasing))
+        uv_sleep(1);
 }
 
 uint32_t fake_node_calls(struct fake_node *node)

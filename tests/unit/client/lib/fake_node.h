@@ -21,6 +21,7 @@ enum fake_mode {
     FAKE_REFUSES,             /* Every call fails with PERMISSION_DENIED. */
     FAKE_FAILS,               /* Every call fails with the cluster's `failure`. */
     FAKE_SILENT,              /* Accepts calls and never responds. */
+    FAKE_HOLDS,               /* Keeps the last revocation open until fake_node_release. */
     FAKE_FROZEN,              /* Stops its event loop at the next published event, until the mode changes. */
     FAKE_ACCEPTS_SLOWLY,      /* Starts each handshake after 200 ms. */
     FAKE_HANGS_UP,            /* Executes the request, then closes the connection without a response. */
@@ -70,6 +71,8 @@ struct fake_node *fake_node_start(struct fake_cluster *cluster, uint16_t port);
 struct fake_node *fake_node_start_second(struct fake_cluster *cluster);
 uint16_t fake_node_port(const struct fake_node *node);
 void fake_node_set_mode(struct fake_node *node, enum fake_mode mode);
+/* Sets the mode, and waits until the node has handled its held revocation in that mode. */
+void fake_node_release(struct fake_node *node, enum fake_mode mode);
 /* Stops the node abruptly, like kill -9. All connections break and the listener closes. */
 void fake_node_stop(struct fake_node *node);
 uint32_t fake_node_calls(struct fake_node *node);       /* Calls received so far. */
