@@ -1,5 +1,6 @@
 #include "base/clock.h"
 
+#include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
@@ -240,4 +241,18 @@ void clock_boot_id(char id[CLOCK_BOOT_ID_SIZE])
     if (fscanf(file, "%39s", id) != 1)
         id[0] = '\0';
     (void)fclose(file); /* The file was only read, so a failure loses nothing. */
+}
+
+bool clock_read_boot_offset(int64_t *offset_us)
+{
+    long long seconds = 0, nanoseconds = 0;
+    FILE *file = fopen("/proc/self/timens_offsets", "re");
+    bool is_known = file == NULL && errno == ENOENT; /* A kernel without time namespaces has no such file. */
+    if (file != NULL) {
+        is_known = fscanf(file, "monotonic %*s %*s boottime %lld %lld", &seconds, &nanoseconds) == 2;
+        (void)fclose(file); /* The file was only read, so a failure loses nothing. */
+    }
+    if (is_known)
+        *offset_us = seconds * 1000000 + nanoseconds / 1000;
+    return is_known;
 }

@@ -51,6 +51,12 @@ WRAP(void, clock_boot_id, (char id[CLOCK_BOOT_ID_SIZE]))
     (void)snprintf(id, CLOCK_BOOT_ID_SIZE, "%s-%u", host->name, host->boots);
 }
 
+WRAP(bool, clock_read_boot_offset, (int64_t *offset_us))
+{
+    *offset_us = 0;
+    return true;
+}
+
 WRAP(struct timespec, clock_moment_after, (uint32_t ms))
 {
     const int64_t clock_us = clock_boot_us() + ms * MILLISECOND;
