@@ -201,7 +201,7 @@ static void on_renewed(void *arg, struct tls_identity *identity)
 static void on_certificates_checked(void *arg, const char *error)
 {
     const struct node *node = arg;
-    core_set_reload_error(node->core, CORE_NODE_CERTIFICATE, error);
+    certificate_monitor_set_error(core_certificates(node->core), CORE_NODE_CERTIFICATE, error);
 }
 
 static struct admission_limits limits_of(const struct config *config)

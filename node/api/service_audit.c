@@ -245,7 +245,7 @@ static void on_core_response(struct core_call *core_request)
     } else if (!may_read(call)) {
         static const char message[] = "only operators and auditors may read all audit records. For your own grants, "
                                       "use `lapse evidence` or `lapse audit query`";
-        core_refusals_at_edge(call->core_request, message);
+        denials_report_call(core_denials(call->edge->core), call->core_request, message);
         finish_call(call, LAPSE_PERMISSION_DENIED, message);
     } else if (call->grpc != NULL && !call->ended && !call->opened) {
         begin_job(call);

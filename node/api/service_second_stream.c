@@ -16,9 +16,9 @@
 #include "net/http2/h2_budget.h"
 #include "node/api/limits.h"
 #include "node/api/services.h"
-#include "node/core/core_point.h"
 #include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
+#include "node/core/core_point.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/enforcement.pb.h"
 
@@ -143,7 +143,8 @@ static void on_opened(struct subscription *subscription)
         return;
     }
     stream->filter = point_filter_build(subscription->core_request);
-    stream->core = core_point_open_second(edge->core, &edge->mailbox, stream->filter.instance, &handler, stream);
+    stream->core =
+        core_point_open_second(core_leases(edge->core), &edge->mailbox, stream->filter.instance, &handler, stream);
     if (stream->core == NULL) {
         subscription_end(subscription, LAPSE_RESOURCE_EXHAUSTED, "this node is overloaded: retry later");
         return;

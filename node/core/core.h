@@ -5,17 +5,23 @@
  *        |  poll phase: each input only feeds the replica
  *        v
  *   check/prepare: replica_flush -> entries, frames, responses, events into the ring -> one wake-up per edge
- */
+ *
+ * The loop opens, drives and closes the parts that node/README.md lists. No part calls the loop. */
 #ifndef LAPSE_NODE_CORE_CORE_H
 #define LAPSE_NODE_CORE_CORE_H
 
 #include "net/tls/tls.h"
 #include "node/config/config.h"
+#include "node/core/certificate_monitor.h"
 #include "node/core/core_call.h"
+#include "node/core/endpoints.h"
+#include "node/core/handlers.h"
 #include "node/shared/ring.h"
 
 struct audit;
 struct core;
+struct denials;
+struct leases;
 
 struct core_handler {
     /* Reports new events in the ring, or a change in the set of nodes that do not respond to the leader. Called on the
@@ -45,18 +51,6 @@ int64_t core_peer_absent_since_ms(const struct core *core);
  * Any thread. */
 void core_copy_local_domains(struct core *core, struct local_domain_set *copy);
 
-/* The cluster's membership, as this node has applied it. */
-struct core_membership {
-    uint64_t version; /* Increases with each change in this process; 0: the node has no configuration yet. */
-    uint64_t ids[LIMIT_PEERS];
-    uint32_t n_ids;
-    uint8_t encoded[3072]; /* A lapse.v1.Membership. */
-    size_t len;
-};
-static inline struct slice core_membership_bytes(const struct core_membership *membership)
-{
-    return slice_of(membership->encoded, membership->len);
-}
 /* Brings `copy`, which starts zeroed, up to date. Any thread. It takes no lock unless the membership has changed. */
 void core_membership_copy(struct core *core, struct core_membership *copy);
 /* Returns whether clients of node `id` should move to this node: node `id` does not respond to the leader, and this
@@ -67,25 +61,20 @@ uint64_t core_silence_version(const struct core *core);
 struct mailbox *core_mailbox(struct core *core);
 /* Returns the audit, which is valid until core_close. Any thread. */
 struct audit *core_audit(struct core *core);
+/* These functions return the parts to which edges send mail (node/core/core_point.h, node/core/core_refusals.h). Any
+ * thread. */
+struct leases *core_leases(struct core *core);
+struct denials *core_denials(struct core *core);
+/* Returns the number of bytes that the node can still allocate before all new access is refused. Any thread. */
+uint64_t core_memory_headroom(const struct core *core);
 
 /* The following functions must be called on the core loop. */
 uint16_t core_peer_port(const struct core *core);
 void core_set_identity(struct core *core, struct tls_identity *identity);
-struct issuer;
-/* Tests an issuer's identity provider and then calls core_issuer_tried(). Runs on the core loop. A node without a login
- * port has no such callback. */
-typedef void (*core_issuer_trial)(void *arg, const struct issuer *issuer, struct core_call *call);
+/* See handlers_on_try_issuer. */
 void core_on_try_issuer(struct core *core, core_issuer_trial trial, void *arg);
-/* Completes the test of an issuer. `fault` is the reason why logins through it would fail, or empty if they would
- * work. */
-void core_issuer_tried(struct core_call *call, const char *fault);
-/* Sets the login port's certificates, whose expiry is monitored together with the node's. May be called before the loop
- * runs. */
-void core_set_login_certificates(struct core *core, struct validity signer, struct validity presented);
-void core_set_scim_certificate(struct core *core, struct validity presented);
-enum core_certificate { CORE_NODE_CERTIFICATE, CORE_LOGIN_CERTIFICATES, CORE_SCIM_CERTIFICATE, CORE_CERTIFICATES };
-/* Records why changed certificate files were rejected, for the metrics and the status. "" clears the error. */
-void core_set_reload_error(struct core *core, enum core_certificate which, const char *error);
+/* Returns the monitor to which the ports report their certificates. May be called before the loop runs. */
+struct certificate_monitor *core_certificates(struct core *core);
 /* Called on the core loop, on registration and whenever the store's SCIM clients may have changed. Registering NULL
  * removes the callback. */
 typedef void (*core_scim_clients_cb)(void *arg, const struct store *store);

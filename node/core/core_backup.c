@@ -1,12 +1,5 @@
-/* Serves `lapse cluster backup`, and tracks the time of the last backup.
- *
- *   BACKUP: a quorum responds --> the replica saves --> READ, READ, ... --idle timeout--> the file is deleted
- *
- * Each chunk is a separate call, so a client may be slow, or request a lost chunk again. Only one backup exists at a
- * time. An idle client keeps its backup until another backup is requested or a longer timeout expires.
- *
- * The client reports when it has written and synced a backup, which sets the time of the last backup. The file `backup`
- * in the data directory stores that time as "lapse backup 1 TIME-MS". */
+#include "node/core/backups.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +9,8 @@
 #include "base/random.h"
 #include "base/wire.h"
 #include "node/core/core_audit.h"
-#include "node/core/core_internal.h"
+#include "node/core/core_health.h"
+#include "node/core/handlers_internal.h"
 #include "node/shared/metrics.h"
 #include "node/shared/side_file.h"
 #include "proto/api/codec.h"
@@ -33,8 +27,10 @@
 /* The time of a read is an estimate, so a confirmation can appear to be earlier than the backup that it follows. */
 #define TIME_TOLERANCE_MS (60 * 1000)
 
-struct core_backup {
-    struct core *core;
+struct backups {
+    const struct core_context *context;
+    struct audit_feed *audit;
+    struct node_health *health;
     struct replica_backup replica;
     uint64_t id; /* Id of the backup in progress, or 0. */
     bool saved, reading, was_read;
@@ -51,15 +47,15 @@ struct core_backup {
     int64_t backup_ms, saved_ms;
 };
 
-static void end_backup(struct core_backup *backup)
+static void end_backup(struct backups *backup)
 {
-    replica_backup_end(backup->core->replica, &backup->replica);
+    replica_backup_end(backup->context->replica, &backup->replica);
     backup->id = 0;
 }
 
 /* --- Responses ---------------------------------------------------------------------------------------------------- */
 
-static void respond_with_chunk(struct core_backup *backup, struct core_call *call, uint64_t offset, struct slice data)
+static void respond_with_chunk(struct backups *backup, struct core_call *call, uint64_t offset, struct slice data)
 {
     struct wire_writer writer = wire_writer(&call->response);
     wire_put_uint(&writer, lapse_v1_BackupChunk_offset_tag, offset);
@@ -75,7 +71,7 @@ static void respond_with_chunk(struct core_backup *backup, struct core_call *cal
     core_call_finish(call, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
 }
 
-static struct core_call *take_call(struct core_backup *backup)
+static struct core_call *take_call(struct backups *backup)
 {
     struct core_call *call = backup->call;
     backup->call = NULL;
@@ -83,7 +79,7 @@ static struct core_call *take_call(struct core_backup *backup)
 }
 
 /* Fails the waiting call if the backup has failed, or reads its chunk if the backup has been saved. */
-static void serve_waiting_call(struct core_backup *backup)
+static void serve_waiting_call(struct backups *backup)
 {
     if (backup->call == NULL || backup->reading)
         return;
@@ -92,11 +88,11 @@ static void serve_waiting_call(struct core_backup *backup)
         core_call_refuse(take_call(backup), backup->fault.code, backup->fault.message);
     } else if (backup->saved) {
         backup->reading = true;
-        replica_backup_read(backup->core->replica, backup->call->state.backup.offset);
+        replica_backup_read(backup->context->replica, backup->call->state.backup.offset);
     }
 }
 
-static void on_chunk(struct core_backup *backup, const struct storage_job *job)
+static void on_chunk(struct backups *backup, const struct storage_job *job)
 {
     backup->reading = false;
     if (backup->call == NULL || backup->call->state.backup.offset != job->offset) {
@@ -112,7 +108,7 @@ static void on_chunk(struct core_backup *backup, const struct storage_job *job)
 
 static void on_done(struct replica_backup *replica, const struct storage_job *job)
 {
-    struct core_backup *backup = replica->owner;
+    struct backups *backup = replica->owner;
     if (!lapse_is_ok(job->result)) {
         log_warn("backup failed", LOG_STR("error", job->error.message));
         backup->fault = job->error;
@@ -130,17 +126,17 @@ static void on_done(struct replica_backup *replica, const struct storage_job *jo
 
 /* --- Calls -------------------------------------------------------------------------------------------------------- */
 
-static bool is_silent(const struct core_backup *backup, int64_t longer_than_us)
+static bool is_silent(const struct backups *backup, int64_t longer_than_us)
 {
     return backup->id != 0 && backup->call == NULL && clock_boot_us() - backup->requested_us > longer_than_us;
 }
 
-void core_backup_begin(struct core_call *call)
+void handle_backup(struct core_call *call)
 {
-    struct core_backup *backup = call->core->backup;
+    struct backups *backup = call->handlers->parts.backups;
     if (is_silent(backup, backup->was_read ? 0 : SILENT_US))
         end_backup(backup);
-    if (!lapse_is_ok(replica_backup_begin(call->core->replica, &backup->replica, &call->error))) {
+    if (!lapse_is_ok(replica_backup_begin(call->context->replica, &backup->replica, &call->error))) {
         core_call_respond(call);
         return;
     }
@@ -152,9 +148,9 @@ void core_backup_begin(struct core_call *call)
     respond_with_chunk(backup, call, 0, slice_of(NULL, 0));
 }
 
-void core_backup_read(struct core_call *call)
+void handle_backup_read(struct core_call *call)
 {
-    struct core_backup *backup = call->core->backup;
+    struct backups *backup = call->handlers->parts.backups;
     if (backup->id == 0 || backup->id != call->state.backup.id) {
         core_call_refuse(call, LAPSE_NOT_FOUND,
                          "the backup was not found on this node or has expired: restart the backup");
@@ -170,32 +166,33 @@ void core_backup_read(struct core_call *call)
 
 static lapse_result confirm_state_backup(struct core_call *call)
 {
-    struct core_backup *backup = call->core->backup;
+    struct backups *backup = call->handlers->parts.backups;
     if (call->state.confirmed.time_ms > call->time_ms + TIME_TOLERANCE_MS)
         return lapse_fail(&call->error, LAPSE_INVALID_ARGUMENT,
                           "invalid time_ms: the time of the backup is in the future");
     if (call->state.confirmed.time_ms > backup->backup_ms)
         backup->backup_ms = call->state.confirmed.time_ms;
     metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
-    core_health_report_now(call->core);
+    node_health_report_now(backup->health);
     return lapse_ok();
 }
 
 static lapse_result confirm_audit_backup(struct core_call *call)
 {
-    const struct store *store = replica_store(call->core->replica);
+    const struct backups *backup = call->handlers->parts.backups;
+    const struct store *store = context_store(call->context);
     if (call->state.confirmed.audit_epoch != store_epoch(store) ||
         call->state.confirmed.audit_revision > store_revision(store))
         return lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
                           "the audit backup belongs to another epoch, or has records that this node lacks; run `lapse "
                           "audit backup` again");
-    core_audit_set_backed_up(call->core, call->state.confirmed.audit_revision);
+    audit_feed_set_backed_up(backup->audit, call->state.confirmed.audit_revision);
     metric_set(METRIC_LAST_AUDIT_BACKUP_S, call->time_ms / 1000);
-    core_health_report_now(call->core);
+    node_health_report_now(backup->health);
     return lapse_ok();
 }
 
-void core_backup_confirm(struct core_call *call)
+void handle_backup_confirm(struct core_call *call)
 {
     const lapse_v1_ConfirmBackupResponse message = {.recorded = true};
     if (lapse_is_ok(call->state.confirmed.audit_epoch != 0 ? confirm_audit_backup(call) : confirm_state_backup(call)))
@@ -206,30 +203,30 @@ void core_backup_confirm(struct core_call *call)
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
-void core_backup_open(struct core *core)
+struct backups *backups_open(const struct core_context *context, struct audit_feed *audit, struct node_health *health)
 {
-    struct core_backup *backup = mem_calloc(1, sizeof *backup);
+    struct backups *backup = mem_calloc(1, sizeof *backup);
     char text[FILE_BYTES_MAX + 1];
-    *backup = (struct core_backup){.core = core, .replica = {.done = on_done, .owner = backup}};
-    side_file_open(&backup->file, core->disk, "backup", FILE_BYTES_MAX);
+    *backup = (struct backups){
+        .context = context, .audit = audit, .health = health, .replica = {.done = on_done, .owner = backup}};
+    side_file_open(&backup->file, context->disk, "backup", FILE_BYTES_MAX);
     if (lapse_is_ok(side_file_read(&backup->file, NULL)) &&
         slice_to_cstr(buf_slice(&backup->file.image), text, sizeof text) &&
         sscanf(text, "lapse backup 1 %" SCNd64 " %" SCNd64, &backup->backup_ms, &backup->saved_audit_s) >= 1)
         backup->saved_ms = backup->backup_ms;
     metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
-    core->health.own.last_audit_backup_s = backup->saved_audit_s;
-    core->backup = backup;
+    node_health_set_audit_backup_s(health, backup->saved_audit_s);
+    return backup;
 }
 
-void core_backup_housekeep(struct core *core)
+void backups_housekeep(struct backups *backup)
 {
-    struct core_backup *backup = core->backup;
     if (is_silent(backup, backup->was_read ? SILENT_US : FORGOTTEN_US))
         end_backup(backup);
     if (backup->call != NULL && !backup->saved && clock_boot_us() - backup->requested_us > WAIT_US)
         /* Respond without data, so that the client requests the chunk again. */
         respond_with_chunk(backup, take_call(backup), 0, slice_of(NULL, 0));
-    const int64_t audit_s = core->health.own.last_audit_backup_s;
+    const int64_t audit_s = node_health_get_audit_backup_s(backup->health);
     if ((backup->backup_ms == backup->saved_ms && audit_s == backup->saved_audit_s) ||
         !side_file_is_free(&backup->file))
         return;
@@ -241,14 +238,16 @@ void core_backup_housekeep(struct core *core)
     backup->saved_ms = backup->backup_ms;
 }
 
-void core_backup_close(struct core *core)
+void backups_close(struct backups *backup)
 {
-    struct core_backup *backup = core->backup;
     if (backup == NULL)
         return;
     if (backup->call != NULL)
         core_call_refuse(take_call(backup), LAPSE_UNAVAILABLE, "this node is stopping: use another node");
     side_file_close(&backup->file);
+}
+
+void backups_free(struct backups *backup)
+{
     free(backup);
-    core->backup = NULL;
 }

@@ -18,36 +18,40 @@
  * A subscription costs frames and timers on both nodes. A call that waits for ENFORCED therefore subscribes only when
  * its barrier is slow or its deadline is near. A call that waits for RECEIVED subscribes at once.
  *
- * All functions except core_barrier_abandon run on the core loop. */
+ * All functions except barrier_wait_abandon run on the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_BARRIER_H
 #define LAPSE_NODE_CORE_CORE_BARRIER_H
 
-#include "node/core/core_internal.h"
-#include "node/leases/lease_node.h"
+#include "node/core/core_call.h"
 
-void core_barriers_open(struct core *core);
+struct barrier_tracker;
+struct barrier_waits;
+struct leases;
+
+/* `tracker` must be the one to which `leases` reports. */
+struct barrier_waits *barrier_waits_new(const struct core_context *context, struct leases *leases,
+                                        struct barrier_tracker *tracker);
 /* Fails all waiting calls because this node has lost its quorum. */
-void core_barriers_refuse(struct core *core);
+void barrier_waits_refuse(struct barrier_waits *waits);
 /* Fails all waiting calls with UNAVAILABLE because the node is stopping. Later calls that would wait fail likewise. */
-void core_barriers_end(struct core *core);
-void core_barriers_free(struct core *core);
+void barrier_waits_end(struct barrier_waits *waits);
+void barrier_waits_free(struct barrier_waits *waits);
 
 /* Each function handles a command that this node has applied, and completes its call now or after the wait. The
  * responses are a MutationResponse, a BulkRevokeResponse, a ChangeResponse and a RevokeProgress. */
-void core_barrier_on_mutation(struct core_call *call, const struct store_outcome *outcome);
-void core_barrier_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome);
-void core_barrier_on_change(struct core_call *call, const struct store_outcome *outcome);
-void core_barrier_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome);
+void barrier_wait_on_mutation(struct core_call *call, const struct store_outcome *outcome);
+void barrier_wait_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome);
+void barrier_wait_on_change(struct core_call *call, const struct store_outcome *outcome);
+void barrier_wait_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome);
 /* Cancels the wait of a call whose `is_abandoned` is set. Any thread. */
-void core_barrier_abandon(struct core_call *call);
+void barrier_wait_abandon(struct core_call *call);
 
-/* The inputs that change the state of barriers: events, a replaced store, and progress from the leader. */
-void core_barriers_event(struct core *core, const struct store_event *event);
-void core_barriers_replaced(struct core *core);
-void core_barriers_progress(void *core, const struct lease_progress *progress);
+/* The inputs that change the state of barriers: events and a replaced store. The tracker marks progress itself. */
+void barrier_waits_on_event(struct barrier_waits *waits, const struct store_event *event);
+void barrier_waits_on_store_replaced(struct barrier_waits *waits);
 
 /* Completes the calls whose outcome is known. Call it at the end of an iteration. */
-void core_barriers_flush(struct core *core);
-int64_t core_barriers_next_due_us(const struct core *core);
+void barrier_waits_flush(struct barrier_waits *waits);
+int64_t barrier_waits_next_due_us(const struct barrier_waits *waits);
 
 #endif

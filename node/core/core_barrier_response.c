@@ -1,10 +1,10 @@
-/* Builds the error messages about a barrier. Each lists the names of the points before the advice, because an operator
- * needs the names first. */
+#include "node/core/core_barrier_internal.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/check.h"
-#include "node/core/core_barrier_internal.h"
+#include "node/core/handlers_internal.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "store/exposures.h"
 
@@ -116,9 +116,9 @@ void barrier_respond_exposed(struct core_call *call, const struct barrier *barri
 
 /* Returns the time until the point's lease expires: the value that the leader reported, minus the time since that
  * report. */
-static uint32_t left_ms(const struct barrier_waiters *waiters, const struct lease_progress_point *point, int64_t now_us)
+static uint32_t left_ms(const struct tracked_barrier *tracked, const struct lease_progress_point *point, int64_t now_us)
 {
-    int64_t left = point->left_ms - (now_us - waiters->reported_us) / 1000;
+    int64_t left = point->left_ms - (now_us - tracked->reported_us) / 1000;
     return left < 0 ? 0 : (uint32_t)left;
 }
 
@@ -139,7 +139,7 @@ static bool name_pending_point(struct names *names, const struct lease_progress_
 }
 
 void barrier_respond_pending(struct core_call *call, const struct barrier *barrier,
-                             const struct barrier_waiters *waiters, int64_t now_us)
+                             const struct tracked_barrier *tracked, int64_t now_us)
 {
     struct names names;
     char rest[32], name[GRANT_ID_TEXT_SIZE];
@@ -157,11 +157,11 @@ void barrier_respond_pending(struct core_call *call, const struct barrier *barri
     }
     begin_names(&names, PENDING_REST_BYTES);
     uint32_t named = 0, open = barrier->points - barrier_receipts(barrier);
-    for (uint32_t i = 0; waiters != NULL && i < waiters->n_points; i++) {
-        const struct lease_progress_point *point = &waiters->points[i];
+    for (uint32_t i = 0; tracked != NULL && i < tracked->n_points; i++) {
+        const struct lease_progress_point *point = &tracked->points[i];
         if (point->level == lapse_v1_ReceiptLevel_RECEIPT_WAITING ||
             point->level == lapse_v1_ReceiptLevel_RECEIPT_RECEIVED)
-            named += name_pending_point(&names, point, left_ms(waiters, point, now_us));
+            named += name_pending_point(&names, point, left_ms(tracked, point, now_us));
     }
     const char *text = end_names(&names, open > named ? open - named : 0, rest);
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/suggest.h"
-#include "node/core/core_internal.h"
+#include "node/core/handlers_internal.h"
 #include "proto/api/codec.h"
 #include "proto/grant/lock.h"
 #include "proto/lapse/v1/cluster.pb.h"
@@ -86,7 +86,7 @@ static void respond_to_search(struct core_call *call, const struct search *searc
     free(message);
 }
 
-void core_find(struct core_call *call)
+void handle_find(struct core_call *call)
 {
     struct search search = {.kind = call->state.find.kind, .name = call->state.find.name};
     bool own = search.kind == LOCK_SUBJECT && slice_equal(search.name, slice_str(call->principal));
@@ -111,7 +111,7 @@ void core_find(struct core_call *call)
     respond_to_search(call, &search);
 }
 
-void core_find_leavers(struct core_call *call)
+void handle_find_leavers(struct core_call *call)
 {
     lapse_v1_FindLeaversResponse message = {.states_count = 0};
     for (size_t at = 0; at < call->state.leavers.len;) {

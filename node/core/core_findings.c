@@ -1,4 +1,5 @@
-/* Collects the findings (findings.h) from the members' reports, the states of the points, and the store. */
+/* The checks that derive the findings (findings.h) from the members' reports, the states of the points, and the store.
+ * check_all lists them. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,8 +8,9 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/minmax.h"
-#include "node/core/core_internal.h"
+#include "node/core/certificate_monitor.h"
 #include "node/core/core_lease.h"
+#include "node/core/node_health_internal.h"
 #include "node/shared/member_metrics.h"
 #include "proto/command/levels.h"
 #include "proto/grant/probe_report.h"
@@ -35,7 +37,7 @@
 #define POINT_CULPRIT_SIZE (sizeof "point " + LIMIT_POINT_ID)
 
 struct collector {
-    struct core *core;
+    const struct node_health *health;
     const struct store *store;
     const struct diagnosis *diagnosis;
     int64_t time_ms;            /* Cluster time. */
@@ -74,14 +76,15 @@ static void check_certificate(struct findings *findings, const char *culprit, co
 }
 
 /* A node reports only the time of its first expiry. The chain that it has presented may identify the certificate. */
-static struct validity find_first_certificate(const struct core *core, const struct diagnosis_member *member)
+static struct validity find_first_certificate(const struct node_health *health, const struct diagnosis_member *member)
 {
     const int64_t reported_s = member->health.certificate_expires_s;
     struct validity presented;
-    if (member->id == core->config.node_id)
-        return core_first_certificate(core);
+    if (member->id == health->context->config.node_id)
+        return certificate_monitor_find_first(health->sources.certificates);
     /* An expired certificate may be the reason why the node does not report. */
-    if (peers_certificate(core->peers, member->id, &presented) && (reported_s == 0 || reported_s == presented.until_s))
+    if (peers_certificate(health->context->peers, member->id, &presented) &&
+        (reported_s == 0 || reported_s == presented.until_s))
         return presented;
     return (struct validity){.until_s = reported_s};
 }
@@ -89,13 +92,13 @@ static struct validity find_first_certificate(const struct core *core, const str
 static void check_node_certificates(struct collector *collector)
 {
     const struct diagnosis *diagnosis = collector->diagnosis;
-    const struct validity ca = tls_identity_authority_validity(peers_identity(collector->core->peers));
+    const struct validity ca = tls_identity_authority_validity(peers_identity(collector->health->context->peers));
     int64_t ca_expires_s = ca.until_s;
     char ca_name[VALIDITY_CA_SIZE + 32];
     (void)snprintf(ca_name, sizeof ca_name, "the CA certificate \"%s\"", ca.ca);
     for (uint32_t i = 0; i < diagnosis->n_members; i++) {
         const struct diagnosis_member *member = &diagnosis->members[i];
-        const struct validity first = find_first_certificate(collector->core, member);
+        const struct validity first = find_first_certificate(collector->health, member);
         const struct validity_name name = validity_name_certificate(first.ca);
         char culprit[32];
         (void)snprintf(culprit, sizeof culprit, "node %" PRIu64, member->id);
@@ -137,8 +140,8 @@ static void check_node(struct collector *collector, const struct diagnosis_membe
     const uint64_t id = member->id;
     const bool is_self = id == collector->diagnosis->self;
     const uint32_t faults = member->health.faults;
-    const char *lease_loss = is_self ? core_lease_loss_reason(collector->core) : NULL;
-    const char *rejection = is_self ? core_reload_error(collector->core) : NULL;
+    const char *lease_loss = is_self ? leases_loss_reason(collector->health->sources.leases) : NULL;
+    const char *rejection = is_self ? certificate_monitor_get_error(collector->health->sources.certificates) : NULL;
     if ((faults & PEER_FAULT_NO_LEASE) != 0)
         findings_add_node(findings, FINDING_NODE_LEASE_LOST, FINDING_CRITICAL, id,
                           "node %" PRIu64 " cannot renew the leases of enforcement points%s%s%s", id,
@@ -186,7 +189,7 @@ static void check_versions(struct collector *collector)
     uint32_t level = level_newest();
     for (uint32_t i = 0; i < diagnosis->n_members; i++) {
         const uint64_t id = diagnosis->members[i].id;
-        const struct peer_program program = core_program_of(collector->core, id);
+        const struct peer_program program = context_get_program(collector->health->context, id);
         level = program.level < level ? program.level : level;
         /* A node without the newest level reports no faults, even if it is a build of the same version. */
         if (program.level != 0 && (strcmp(program.release, LAPSE_VERSION) != 0 || program.level != level_newest())) {
@@ -205,7 +208,7 @@ static void check_versions(struct collector *collector)
 static void check_backups(struct collector *collector)
 {
     const struct diagnosis *diagnosis = collector->diagnosis;
-    const int64_t last_ms = collector->core->health.own.last_backup_s * 1000;
+    const int64_t last_ms = collector->health->own.last_backup_s * 1000;
     /* A node that has not reported its health yet may have recorded a newer backup. */
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         if (diagnosis->members[i].is_connected && diagnosis->members[i].health.ca_expires_s == 0)
@@ -220,7 +223,7 @@ static void check_backups(struct collector *collector)
 
 static void check_audit_backup(struct collector *collector)
 {
-    const int64_t last_ms = collector->core->health.own.last_audit_backup_s * 1000;
+    const int64_t last_ms = collector->health->own.last_audit_backup_s * 1000;
     if (last_ms == 0)
         findings_add(collector->findings, FINDING_AUDIT_BACKUP_MISSING, FINDING_NOTICE, "audit log",
                      "no audit backup was confirmed, so a restore may lose the audit log and recent locks");
@@ -327,7 +330,7 @@ static void add_point(struct findings *findings, enum point_condition condition,
 
 static void check_points(struct collector *collector)
 {
-    const struct core_health *health = &collector->core->health;
+    const struct node_health *health = collector->health;
     char culprit[POINT_CULPRIT_SIZE];
     for (int condition = 0; condition < POINT_CONDITIONS; condition++) {
         const struct point_culprits *culprits = &health->points.tally.with[condition];
@@ -517,13 +520,14 @@ static void check_all(struct collector *collector)
     store_visit_role_problems(collector->store, collector->time_ms, EXPIRY_WARNING_MS, add_role, collector);
 }
 
-void core_findings_collect(struct core_call *call, const struct diagnosis *diagnosis, struct findings *findings)
+void node_health_collect_findings(const struct node_health *health, const struct diagnosis *diagnosis, int64_t time_ms,
+                                  bool may_read_all, struct findings *findings)
 {
-    struct collector collector = {.core = call->core,
-                                  .store = core_call_store(call),
+    struct collector collector = {.health = health,
+                                  .store = context_store(health->context),
                                   .diagnosis = diagnosis,
-                                  .time_ms = max_i64(call->time_ms, store_time_ms(core_call_store(call))),
-                                  .may_read_all = (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0,
+                                  .time_ms = max_i64(time_ms, store_time_ms(context_store(health->context))),
+                                  .may_read_all = may_read_all,
                                   .findings = findings};
     check_all(&collector);
     findings_merge(findings, &collector.restricted, collector.may_read_all);
@@ -531,19 +535,19 @@ void core_findings_collect(struct core_call *call, const struct diagnosis *diagn
     findings_finish(findings);
 }
 
-void core_findings_set_gauges(struct core *core)
+void node_health_count_findings(const struct node_health *health)
 {
-    const struct store *store = replica_store(core->replica);
+    const struct store *store = context_store(health->context);
     struct diagnosis diagnosis;
     struct findings findings = {0};
     struct finding_metrics gauges = {0};
-    struct collector collector = {.core = core,
+    struct collector collector = {.health = health,
                                   .store = store,
                                   .diagnosis = &diagnosis,
-                                  .time_ms = max_i64(core_time_ms(core), store_time_ms(store)),
+                                  .time_ms = max_i64(context_time_ms(health->context), store_time_ms(store)),
                                   .findings = &findings};
     _Static_assert(FINDING_KINDS * FINDING_SEVERITIES <= FINDING_METRICS_MAX, "all kinds fit");
-    core_health_diagnose(core, &diagnosis);
+    node_health_diagnose(health, &diagnosis);
     check_all(&collector);
     findings_merge(&findings, &collector.restricted, true); /* The counts name no user and no point. */
     for (int kind = 0; kind < FINDING_KINDS; kind++)

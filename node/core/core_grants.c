@@ -2,15 +2,15 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "node/core/core_internal.h"
 #include "node/core/core_refusals.h"
 #include "node/core/core_uses.h"
+#include "node/core/handlers_internal.h"
 
 /* A page token consists of the store's cursor and a number that identifies the in-memory store that issued it, both in
  * hexadecimal. */
 #define PAGE_TOKEN_SIZE 33
 
-void core_grants_get(struct core_call *call)
+void handle_get(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
     struct grant grant;
@@ -30,21 +30,21 @@ void core_grants_get(struct core_call *call)
 
 static bool add_to_page(void *arg, const struct grant *grant)
 {
-    struct core_page *page = arg;
+    struct list_page *page = arg;
     if (!core_call_may_see(page->call, grant))
         return true;
     page->result = PROTO_ENCODE_ITEM(&page->call->response, grant, API_FIELD_LIST_RESPONSE_GRANTS, grant);
-    return core_page_count_item(page);
+    return list_page_count_item(page);
 }
 
-void core_grants_list(struct core_call *call)
+void handle_list(struct core_call *call)
 {
     struct core_list *list = &call->state.list;
-    struct core_page page = {.call = call, .size = list->page_size};
+    struct list_page page = {.call = call, .size = list->page_size};
     char token[PAGE_TOKEN_SIZE] = "";
     /* Each in-memory store numbers its grants differently, so a cursor from another node, process or snapshot would
      * silently skip grants. */
-    const uint64_t origin = call->core->list_salt + replica_store_generation(call->core->replica);
+    const uint64_t origin = call->context->salt + replica_store_generation(call->context->replica);
     if (list->cursor != 0 && list->cursor_origin != origin) {
         core_call_refuse(call, LAPSE_OUT_OF_RANGE,
                          "page_token has expired: another node issued it, or this node has restarted or installed a "
@@ -52,14 +52,14 @@ void core_grants_list(struct core_call *call)
         return;
     }
     page.result = PROTO_ENCODE(&call->response, list_response, PROTO_POINT(*call));
-    if (store_list(core_call_store(call), &list->filter, &list->cursor, CORE_SCAN_MAX, add_to_page, &page))
+    if (store_list(core_call_store(call), &list->filter, &list->cursor, GRANT_SCAN_MAX, add_to_page, &page))
         (void)snprintf(token, sizeof token, "%016" PRIx64 "%016" PRIx64, list->cursor, origin);
     if (lapse_is_ok(page.result))
         page.result = PROTO_ENCODE(&call->response, list_response, .next_page_token = slice_str(token));
     core_call_finish(call, page.result);
 }
 
-void core_grants_check(struct core_call *call)
+void handle_check(struct core_call *call)
 {
     const struct grant_query *query = &call->state.check;
     if (!core_call_sees_all(call) && !slice_equal(slice_str(call->principal), query->subject) &&
@@ -73,7 +73,7 @@ void core_grants_check(struct core_call *call)
     bool found = false;
     enum grant_verdict verdict = store_check(core_call_store(call), query, call->time_ms, &grant, &found);
     bool allowed = verdict == GRANT_ALLOWS;
-    if (allowed && !core_uses_count(call, &grant)) {
+    if (allowed && !uses_count(call->handlers->parts.uses, call, &grant)) {
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;
     }
@@ -82,7 +82,7 @@ void core_grants_check(struct core_call *call)
         return;
     }
     if (!allowed)
-        core_refusals_check(call, verdict, found ? &grant : NULL);
+        denials_count_check(call->handlers->parts.denials, call, verdict, found ? &grant : NULL);
     /* The grant that came closest to allowing the access may be for another resource, so check that the caller may see
      * it. */
     found = found && core_call_may_see(call, &grant);
@@ -94,7 +94,7 @@ void core_grants_check(struct core_call *call)
                                allowed ? token_deadline_ms(grant.deadline_ms, token_until_ms) - call->time_ms : 0));
 }
 
-void core_grants_preview(struct core_call *call)
+void handle_preview(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call),
                                               call->state.preview.presenter};

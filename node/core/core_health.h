@@ -1,67 +1,79 @@
-/* Measures this node's syncs and pauses and the other members' response times, and combines them with the other
- * members' reports into a diagnosis. It also drives the states of the enforcement points (point_states.h).
- * Everything runs on the core's thread. */
+/* Measures this node, exchanges reports with the other members, and evaluates the cluster's health. The results are
+ * displayed, and are the evidence for planned changes. All functions run on the core loop.
+ *
+ *   the monitors, the leases, the audit --> this node's report <--> the other members' reports
+ *                                                      |
+ *                                                  diagnosis --+--> findings (core_findings.c)
+ *                                                              |--> states of the points (point_health.c)
+ *                                                              '--> viability of changes (core_viability.c) */
 #ifndef LAPSE_NODE_CORE_CORE_HEALTH_H
 #define LAPSE_NODE_CORE_CORE_HEALTH_H
 
+#include "node/core/context.h"
 #include "node/core/diagnosis.h"
-#include "node/core/lost_points.h"
 #include "node/core/point_states.h"
-#include "node/shared/side_file.h"
+#include "proto/api/viability.h"
 
-struct core;
+struct node_health;
 
-/* The interval at which core_health_housekeep must be called. */
-#define HEALTH_ROUND_MS 100
-#define HEALTH_SYNC_SAMPLES 5
-#define HEALTH_PAUSE_SECONDS 10
-/* A member is behind if it lacks an entry that was committed this many rounds ago. */
-#define HEALTH_BEHIND_ROUNDS 30
-
-/* The response times of another member. */
-struct health_peer {
-    uint64_t id, incarnation;
-    int64_t started_ms;      /* Boot time at which its process `incarnation` was first observed. */
-    int64_t awaited_us;      /* replica_peer_status.awaited_us in the last round. */
-    int64_t waited_ms;       /* Time for which that response has been awaited, without the pauses of this node. */
-    uint64_t overdue_rounds; /* Bit i is set if its response was overdue i rounds ago. */
-};
-
-/* The state of the measurements, which starts zeroed. All times are boot times. */
-struct core_health {
-    int64_t round_ms; /* Time of the last round, or 0. */
-    bool was_late;    /* A pause of this node preceded the last round. */
-    struct health_second {
-        int64_t second;
-        uint32_t pause_ms, long_pauses;
-    } seconds[HEALTH_PAUSE_SECONDS];
-    uint64_t syncs, syncs_us; /* The count and the sum of log_sync_times in the last round. */
-    int64_t synced_ms;        /* Time of the last round with a sync. */
-    /* The mean duration of a sync in each of the latest rounds that had one, newest first. */
-    uint32_t sync_samples_us[HEALTH_SYNC_SAMPLES];
-    uint64_t committed[HEALTH_BEHIND_ROUNDS + 1]; /* Element i is the highest commit index known i rounds ago. */
-    struct health_peer peers[LIMIT_PEERS];        /* By position in the configuration. */
-    struct peer_health own;                       /* The latest report of this node. */
-    int64_t sent_ms;                              /* Time at which a report was last sent. */
-    int64_t rollbacks, rollback_ms;               /* The count of history mismatches, and when it last increased. */
-    struct point_states points;
-    struct lost_points lost_points;
-    struct side_file lost_points_file;
+/* The parts whose state is measured. They must outlive the struct node_health. */
+struct health_sources {
+    const struct membership *membership;
+    struct leases *leases;
+    const struct audit_feed *audit;
+    const struct disk_monitor *disk;
+    const struct certificate_monitor *certificates;
 };
 
 /* Reads the lost points from the data directory. Call it before the log is replayed. */
-void core_health_open(struct core *core);
-/* Waits until the lost points are written. It may be called without core_health_open. */
-void core_health_close(struct core *core);
+struct node_health *node_health_open(const struct core_context *context, const struct health_sources *sources);
 /* Takes one round of measurements, sends this node's report if it is due, and updates the members' metrics. */
-void core_health_housekeep(struct core *core);
+void node_health_housekeep(struct node_health *health);
+/* Waits until the lost points are written. Accepts NULL. */
+void node_health_close(struct node_health *health);
+void node_health_free(struct node_health *health);
+
 /* Fills and evaluates `diagnosis`. Its members are those of replica_members, in the same order. */
-void core_health_diagnose(const struct core *core, struct diagnosis *diagnosis);
+void node_health_diagnose(const struct node_health *health, struct diagnosis *diagnosis);
+/* Returns the message for a call that is refused for lack of a quorum, which is a static string. */
+const char *node_health_explain_no_quorum(const struct node_health *health);
 /* Sends this node's report at once, because its faults or its newest backup have changed. */
-void core_health_report_now(struct core *core);
-/* Fills the argument of the functions in point_states.h. */
-void core_health_describe_points(struct core *core, struct point_states_input *input);
-/* Receives the report of node `by` about its points (peers_handler.on_points). */
-void core_health_on_points(void *core, uint64_t by, struct slice report);
+void node_health_report_now(struct node_health *health);
+/* These functions access the Unix time of the newest audit backup that any member has reported, which a node saves. */
+int64_t node_health_get_audit_backup_s(const struct node_health *health);
+void node_health_set_audit_backup_s(struct node_health *health, int64_t time_s);
+
+/* checks.c: fills and finishes the empty list `findings`, at the cluster time `time_ms`. `may_read_all` means that the
+ * caller is an operator or an auditor. */
+void node_health_collect_findings(const struct node_health *health, const struct diagnosis *diagnosis, int64_t time_ms,
+                                  bool may_read_all, struct findings *findings);
+/* Updates the metric lapse_findings. */
+void node_health_count_findings(const struct node_health *health);
+
+/* point_health.c: the inputs from the store and from other nodes (peers_handler.on_points). */
+void node_health_on_event(struct node_health *health, const struct store_event *event);
+void node_health_on_store_replaced(struct node_health *health);
+void node_health_on_points(struct node_health *health, uint64_t by, struct slice report);
+/* Fills `input`, and returns the states to which it applies. They are the arguments of point_states_get. */
+const struct point_states *node_health_describe_points(struct node_health *health, struct point_states_input *input);
+
+/* member_audits.c: returns FAILED_PRECONDITION if member `id` may store the last copy of an audit record. */
+lapse_result node_health_check_last_copy(struct node_health *health, uint64_t id,
+                                         struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns whether records are lost, and are the only ones that this node lacks. */
+bool node_health_has_only_lost_gaps(const struct node_health *health);
+
+/* core_viability.c: appends an empty entry if this node leads an idle cluster. Call it after node_health_housekeep. */
+void node_health_probe_idle_log(struct node_health *health);
+/* Checks that the cluster serves after `action` on node `id`. The first check of a change appends an empty entry, and
+ * stores its position in `noop`, which starts zeroed. Only the voters that have stored that entry count, so the caller
+ * must repeat the check. Returns UNAVAILABLE until the entry is appended, and then `code` while the cluster would not
+ * serve. */
+lapse_result node_health_check_change(const struct node_health *health, enum viability_action action, uint64_t id,
+                                      struct log_position *noop, enum lapse_code code,
+                                      struct lapse_error *error) LAPSE_MUST_USE;
+/* These functions use the existing evidence, and never wait. `action` is VIABILITY_TRANSFER or VIABILITY_HAND_OVER. */
+bool node_health_may_lead(const struct node_health *health, enum viability_action action, uint64_t id);
+bool node_health_may_vote(const struct node_health *health, uint64_t id);
 
 #endif

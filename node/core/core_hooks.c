@@ -12,8 +12,8 @@
 #include "node/webhooks/hook_body.h"
 #include "node/webhooks/hook_chat.h"
 #include "node/webhooks/hook_deliver.h"
-#include "proto/model.h"
 #include "proto/lapse/v1/audit.pb.h"
+#include "proto/model.h"
 
 /* Number of records per query. The cursor is committed after each batch. */
 #define BATCH 32u
@@ -37,7 +37,8 @@
 enum hook_stage { HOOK_IDLE, HOOK_QUERYING, HOOK_DELIVERING, HOOK_COMMITTING };
 
 struct hook {
-    struct core *core;
+    struct webhooks *webhooks;
+    const struct core_context *context;
     const struct hook_options *options;
     struct hook_thread *thread; /* NULL until the first delivery. */
     enum hook_stage stage;
@@ -67,7 +68,9 @@ struct hook {
     bool comes_again;
 };
 
-struct core_hooks {
+struct webhooks {
+    const struct core_context *context;
+    struct audit *audit;
     struct hooks_config config;
     struct hook *hooks;
     struct hooks_config next; /* Replaces `config` when all webhooks are idle. */
@@ -82,7 +85,7 @@ static void step_hook(struct hook *hook);
 static uint64_t get_committed_cursor(const struct hook *hook, bool *known)
 {
     const struct object *object =
-        store_object(replica_store(hook->core->replica), OBJECT_HOOK, slice_str(hook->options->name));
+        store_object(context_store(hook->context), OBJECT_HOOK, slice_str(hook->options->name));
     *known = object != NULL;
     return *known ? object_hook_revision(object) : 0;
 }
@@ -112,15 +115,15 @@ static void on_committed(struct replica_write *write, const struct store_outcome
     if (outcome->error.code == LAPSE_OK) {
         hook->stalls = 0;
         /* The write may have completed synchronously. Continue by mail, so that consecutive writes do not recurse. */
-        if (!hook->comes_again && !hook->core->closing) {
+        if (!hook->comes_again && !hook->context->is_closing) {
             hook->comes_again = true;
             hook->again.run = on_again;
-            mailbox_post_response(&hook->core->mailbox, &hook->again);
+            mailbox_post_response(hook->context->mailbox, &hook->again);
         }
         return;
     }
     hook->has_advanced = true;
-    if (core_is_leader(hook->core))
+    if (context_is_leader(hook->context))
         report_stall(hook, "webhook: cannot commit the delivery position", &outcome->error);
 }
 
@@ -134,14 +137,14 @@ static bool is_configured(const struct hooks_config *config, struct slice name)
 
 /* Returns the removed webhook with the oldest cursor if the store has no slot for another cursor, or an empty slice.
  * Until then the store keeps such cursors, so that a webhook that is added again resumes where it stopped. */
-static struct slice find_replaceable_cursor(const struct core *core)
+static struct slice find_replaceable_cursor(const struct webhooks *webhooks)
 {
-    const struct store *store = replica_store(core->replica);
+    const struct store *store = context_store(webhooks->context);
     const struct object *cursor, *oldest = NULL;
     if (store_object_at(store, OBJECT_HOOK, LIMIT_HOOKS - 1) == NULL)
         return (struct slice){0};
     for (uint32_t i = 0; (cursor = store_object_at(store, OBJECT_HOOK, i)) != NULL; i++)
-        if (!is_configured(&core->hooks->config, cursor->name) &&
+        if (!is_configured(&webhooks->config, cursor->name) &&
             (oldest == NULL || object_hook_revision(cursor) < object_hook_revision(oldest)))
             oldest = cursor;
     return oldest == NULL ? (struct slice){0} : oldest->name;
@@ -152,11 +155,11 @@ static void commit_cursor(struct hook *hook, uint64_t revision)
     const struct command command = {.type = COMMAND_SET_WEBHOOK_CURSOR,
                                     .set_webhook_cursor = {.name = slice_str(hook->options->name),
                                                            .revision = revision,
-                                                           .replaces = find_replaceable_cursor(hook->core)}};
+                                                           .replaces = find_replaceable_cursor(hook->webhooks)}};
     hook->stage = HOOK_COMMITTING;
     hook->has_advanced = false;
     hook->write = (struct replica_write){.done = on_committed, .owner = hook, .leader_only = true};
-    replica_write(hook->core->replica, &hook->write, &command, COMMIT_TIMEOUT_MS);
+    replica_write(hook->context->replica, &hook->write, &command, COMMIT_TIMEOUT_MS);
 }
 
 /* --- Records ------------------------------------------------------------------------------------------------------ */
@@ -264,7 +267,7 @@ static void on_delivered(struct mail *mail)
     if (hook->delivery.taken) {
         metric_add(METRIC_WEBHOOK_DELIVERED, count_in_flight(hook));
         advance_cursor(hook);
-    } else if (core_time_ms(hook->core) - hook->current_ms > hook->options->give_up_ms) {
+    } else if (context_time_ms(hook->context) - hook->current_ms > hook->options->give_up_ms) {
         drop_delivery(hook);
     } else {
         schedule_retry(hook);
@@ -275,7 +278,7 @@ static void on_delivered(struct mail *mail)
 static void start_delivery(struct hook *hook)
 {
     if (hook->thread == NULL)
-        hook->thread = hook_thread_start(hook->options, &hook->core->mailbox);
+        hook->thread = hook_thread_start(hook->options, hook->context->mailbox);
     hook->delivery.mail.run = on_delivered;
     hook->stage = HOOK_DELIVERING;
     if (hook->thread != NULL) {
@@ -285,7 +288,7 @@ static void start_delivery(struct hook *hook)
     hook->delivery.taken = false;
     hook->delivery.status = hook->delivery.retry_after_ms = 0;
     (void)snprintf(hook->delivery.message, sizeof hook->delivery.message, "cannot start a thread for the delivery");
-    mailbox_post_response(&hook->core->mailbox, &hook->delivery.mail);
+    mailbox_post_response(hook->context->mailbox, &hook->delivery.mail);
 }
 
 static const char unreadable[] = "cannot format the audit record: it is damaged or was written by another version";
@@ -293,8 +296,10 @@ static const char unreadable[] = "cannot format the audit record: it is damaged 
 /* Starts the delivery of a record. Returns false if the record is skipped. */
 static bool deliver_record(struct hook *hook, const struct record *record)
 {
-    const struct hook_record hook_record = {
-        .cluster = hook->core->cluster, .epoch = record->epoch, .revision = record->revision, .event = record->event};
+    const struct hook_record hook_record = {.cluster = hook->context->cluster,
+                                            .epoch = record->epoch,
+                                            .revision = record->revision,
+                                            .event = record->event};
     hook->current = record->revision;
     hook->current_ms = time_of(record->event);
     switch (hook_body_make(hook->options, &hook_record, clock_wall_ms() / 1000, &hook->delivery.headers,
@@ -349,7 +354,7 @@ static bool deliver_digest(struct hook *hook)
     if (hook->digest.n == 0)
         return false;
     if (hook->gather_until_revision == 0)
-        hook->gather_until_revision = store_revision(replica_store(hook->core->replica));
+        hook->gather_until_revision = store_revision(context_store(hook->context));
     if (hook->batch_revision < hook->gather_until_revision)
         return false;
     hook_digest_write(&hook->digest, hook->options, &hook->delivery.headers, &hook->delivery.body);
@@ -377,9 +382,10 @@ static void on_core_response(struct mail *mail)
         hook->batch_revision = hook->job.revision;
     } else {
         /* A timeout without new events is normal. A database that lags or lacks records is reported. */
-        bool lacks = store_revision(replica_store(hook->core->replica)) >= hook->job.cursor;
+        bool lacks = store_revision(context_store(hook->context)) >= hook->job.cursor;
         hook->not_before_ms = clock_boot_ms() + BACKOFF_MS_MIN;
-        if (lacks && core_is_leader(hook->core) && hook->job.error.code != LAPSE_CANCELLED && !hook->core->closing)
+        if (lacks && context_is_leader(hook->context) && hook->job.error.code != LAPSE_CANCELLED &&
+            !hook->context->is_closing)
             report_stall(hook, "webhook: waiting for the audit database", &hook->job.error);
     }
     audit_job_clear(&hook->job);
@@ -391,14 +397,14 @@ static void query_database(struct hook *hook)
     struct lapse_error error;
     audit_job_init(&hook->job, AUDIT_TAIL);
     hook->job.mail.run = on_core_response;
-    hook->job.reply_to = &hook->core->mailbox;
+    hook->job.reply_to = hook->context->mailbox;
     hook->job.filter.types = hook->options->types;
     hook->job.cursor = hook->taken + 1;
     hook->job.head_seen = hook->head;
     hook->job.page = BATCH;
     hook->job.deadline_us = clock_boot_us() + QUERY_TIMEOUT_US;
     hook->batch_revision = hook->taken;
-    if (audit_submit(core_audit(hook->core), &hook->job)) {
+    if (audit_submit(hook->webhooks->audit, &hook->job)) {
         hook->stage = HOOK_QUERYING;
         return;
     }
@@ -412,7 +418,7 @@ static void query_database(struct hook *hook)
 static void reset_hook(struct hook *hook)
 {
     if (hook->stage == HOOK_QUERYING)
-        audit_abandon(core_audit(hook->core), &hook->job);
+        audit_abandon(hook->webhooks->audit, &hook->job);
     buf_clear(&hook->batch);
     hook->at = 0;
     hook->taken = hook->batch_revision = hook->start = 0;
@@ -451,24 +457,24 @@ static void commit_delivered(struct hook *hook)
 
 static void step_hook(struct hook *hook)
 {
-    if (hook->core->closing || hook->core->hooks->closing)
+    if (hook->context->is_closing || hook->webhooks->closing)
         return;
-    if (hook->core->hooks->replaced) {
+    if (hook->webhooks->replaced) {
         /* A new configuration is waiting for this webhook to become idle. A delivery in progress may complete. */
         if (hook->stage == HOOK_QUERYING)
-            audit_abandon(core_audit(hook->core), &hook->job);
-        else if (hook->stage == HOOK_IDLE && core_is_leader(hook->core))
+            audit_abandon(hook->webhooks->audit, &hook->job);
+        else if (hook->stage == HOOK_IDLE && context_is_leader(hook->context))
             commit_delivered(hook);
         return;
     }
     /* A restored cluster must send no events until an operator opens it, because the restore may be only a
      * rehearsal. */
-    if (!core_is_leader(hook->core) || store_is_closed(replica_store(hook->core->replica))) {
+    if (!context_is_leader(hook->context) || store_is_closed(context_store(hook->context))) {
         reset_hook(hook);
         return;
     }
     if (hook->start == 0)
-        hook->start = store_revision(replica_store(hook->core->replica));
+        hook->start = store_revision(context_store(hook->context));
     if (hook->stage != HOOK_IDLE)
         return;
     if (clock_boot_ms() < hook->not_before_ms) {
@@ -483,14 +489,14 @@ static void step_hook(struct hook *hook)
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
 
 /* Takes ownership of the configuration. */
-static void create_hooks(struct core *core, const struct hooks_config *config)
+static void create_hooks(struct webhooks *webhooks, const struct hooks_config *config)
 {
-    struct core_hooks *hooks = core->hooks;
-    hooks->config = *config;
-    hooks->hooks = mem_calloc(config->n + 1, sizeof hooks->hooks[0]);
+    webhooks->config = *config;
+    webhooks->hooks = mem_calloc(config->n + 1, sizeof webhooks->hooks[0]);
     for (uint32_t i = 0; i < config->n; i++) {
-        struct hook *hook = &hooks->hooks[i];
-        hook->core = core;
+        struct hook *hook = &webhooks->hooks[i];
+        hook->webhooks = webhooks;
+        hook->context = webhooks->context;
         hook->options = &config->hooks[i];
         buf_init(&hook->batch, LIMIT_MESSAGE_OUT);
         buf_init(&hook->delivery.headers, LIMIT_HEADER_BYTES);
@@ -498,100 +504,98 @@ static void create_hooks(struct core *core, const struct hooks_config *config)
     }
 }
 
-static void stop_threads(struct core_hooks *hooks)
+static void stop_threads(struct webhooks *webhooks)
 {
-    for (uint32_t i = 0; i < hooks->config.n; i++)
-        hook_thread_break_off(hooks->hooks[i].thread);
-    for (uint32_t i = 0; i < hooks->config.n; i++) {
-        hook_thread_stop(hooks->hooks[i].thread);
-        hooks->hooks[i].thread = NULL;
+    for (uint32_t i = 0; i < webhooks->config.n; i++)
+        hook_thread_break_off(webhooks->hooks[i].thread);
+    for (uint32_t i = 0; i < webhooks->config.n; i++) {
+        hook_thread_stop(webhooks->hooks[i].thread);
+        webhooks->hooks[i].thread = NULL;
     }
 }
 
-static void free_hooks(struct core_hooks *hooks)
+static void free_hooks(struct webhooks *webhooks)
 {
-    stop_threads(hooks);
-    for (uint32_t i = 0; i < hooks->config.n; i++) {
-        hook_digest_clear(&hooks->hooks[i].digest);
-        buf_free(&hooks->hooks[i].batch);
-        buf_free(&hooks->hooks[i].delivery.headers);
-        buf_free(&hooks->hooks[i].delivery.body);
+    stop_threads(webhooks);
+    for (uint32_t i = 0; i < webhooks->config.n; i++) {
+        hook_digest_clear(&webhooks->hooks[i].digest);
+        buf_free(&webhooks->hooks[i].batch);
+        buf_free(&webhooks->hooks[i].delivery.headers);
+        buf_free(&webhooks->hooks[i].delivery.body);
     }
-    hooks_config_free(&hooks->config);
-    free(hooks->hooks);
+    hooks_config_free(&webhooks->config);
+    free(webhooks->hooks);
 }
 
-static lapse_result read_config(const struct core *core, struct hooks_config *config, struct lapse_error *error)
+static lapse_result read_config(const struct core_context *context, struct hooks_config *config,
+                                struct lapse_error *error)
 {
-    return core->config.webhooks[0] == '\0' ? lapse_ok() : hooks_config_read(core->config.webhooks, config, error);
+    return context->config.webhooks[0] == '\0' ? lapse_ok()
+                                               : hooks_config_read(context->config.webhooks, config, error);
 }
 
-lapse_result core_hooks_open(struct core *core, struct lapse_error *error)
+lapse_result webhooks_open(const struct core_context *context, struct audit *audit, struct webhooks **webhooks,
+                           struct lapse_error *error)
 {
     struct hooks_config config = {0};
-    lapse_result result = read_config(core, &config, error);
+    lapse_result result = read_config(context, &config, error);
     if (!lapse_is_ok(result))
         return result;
     /* This must run once, before any delivery thread exists. */
     CHECK(curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK);
-    core->hooks = mem_calloc(1, sizeof *core->hooks);
-    create_hooks(core, &config);
+    *webhooks = mem_calloc(1, sizeof **webhooks);
+    **webhooks = (struct webhooks){.context = context, .audit = audit};
+    create_hooks(*webhooks, &config);
     return lapse_ok();
 }
 
-void core_hooks_reload(struct core *core)
+void webhooks_reload(struct webhooks *webhooks)
 {
     struct hooks_config next = {0};
     struct lapse_error error;
-    if (!lapse_is_ok(read_config(core, &next, &error))) {
+    if (!lapse_is_ok(read_config(webhooks->context, &next, &error))) {
         log_error("webhooks not reloaded; keeping the previous configuration", LOG_STR("error", error.message));
         return;
     }
-    hooks_config_free(&core->hooks->next);
-    core->hooks->next = next;
-    core->hooks->replaced = true;
+    hooks_config_free(&webhooks->next);
+    webhooks->next = next;
+    webhooks->replaced = true;
 }
 
-static void replace_when_idle(struct core *core)
+static void replace_when_idle(struct webhooks *webhooks)
 {
-    struct core_hooks *hooks = core->hooks;
-    for (uint32_t i = 0; i < hooks->config.n; i++)
-        if (hooks->hooks[i].stage != HOOK_IDLE || hooks->hooks[i].comes_again)
+    for (uint32_t i = 0; i < webhooks->config.n; i++)
+        if (webhooks->hooks[i].stage != HOOK_IDLE || webhooks->hooks[i].comes_again)
             return;
-    const struct hooks_config next = hooks->next;
-    free_hooks(hooks);
-    *hooks = (struct core_hooks){0};
-    create_hooks(core, &next);
+    const struct hooks_config next = webhooks->next;
+    free_hooks(webhooks);
+    *webhooks = (struct webhooks){.context = webhooks->context, .audit = webhooks->audit};
+    create_hooks(webhooks, &next);
 }
 
-void core_hooks_housekeep(struct core *core)
+void webhooks_housekeep(struct webhooks *webhooks)
 {
     int64_t installed = 0;
-    for (uint32_t i = 0; i < core->hooks->config.n; i++) {
+    for (uint32_t i = 0; i < webhooks->config.n; i++) {
         bool known = false;
-        step_hook(&core->hooks->hooks[i]);
-        (void)get_committed_cursor(&core->hooks->hooks[i], &known);
+        step_hook(&webhooks->hooks[i]);
+        (void)get_committed_cursor(&webhooks->hooks[i], &known);
         installed += known;
     }
     metric_set(METRIC_WEBHOOKS, installed);
-    if (core->hooks->replaced && !core->closing)
-        replace_when_idle(core);
+    if (webhooks->replaced && !webhooks->context->is_closing)
+        replace_when_idle(webhooks);
 }
 
-void core_hooks_close(struct core *core)
+void webhooks_close(struct webhooks *webhooks)
 {
-    if (core->hooks == NULL)
-        return;
-    core->hooks->closing = true;
-    stop_threads(core->hooks);
+    webhooks->closing = true;
+    stop_threads(webhooks);
 }
 
-void core_hooks_free(struct core *core)
+void webhooks_free(struct webhooks *webhooks)
 {
-    if (core->hooks == NULL)
-        return;
-    free_hooks(core->hooks);
-    hooks_config_free(&core->hooks->next);
-    free(core->hooks);
-    core->hooks = NULL;
+    free_hooks(webhooks);
+    hooks_config_free(&webhooks->next);
+    free(webhooks);
 }

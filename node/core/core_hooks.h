@@ -18,16 +18,20 @@
 #ifndef LAPSE_NODE_CORE_CORE_HOOKS_H
 #define LAPSE_NODE_CORE_CORE_HOOKS_H
 
-#include "node/core/core_internal.h"
+#include "node/core/context.h"
+
+struct audit;
+struct webhooks;
 
 /* Reads webhooks.file, if it is set. Returns FAILED_PRECONDITION on failure. */
-lapse_result core_hooks_open(struct core *core, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result webhooks_open(const struct core_context *context, struct audit *audit, struct webhooks **webhooks,
+                           struct lapse_error *error) LAPSE_MUST_USE;
 /* Reloads the webhooks. The new configuration takes effect as soon as no current webhook has work in progress. */
-void core_hooks_reload(struct core *core);
-/* Advances all webhooks. Call it periodically, and when leadership has changed. */
-void core_hooks_housekeep(struct core *core);
+void webhooks_reload(struct webhooks *webhooks);
+/* Advances all webhooks. */
+void webhooks_housekeep(struct webhooks *webhooks);
 /* Stops the threads. Call it before the database and the mailbox are closed. */
-void core_hooks_close(struct core *core);
-void core_hooks_free(struct core *core);
+void webhooks_close(struct webhooks *webhooks);
+void webhooks_free(struct webhooks *webhooks);
 
 #endif

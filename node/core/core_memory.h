@@ -10,30 +10,21 @@
 #ifndef LAPSE_NODE_CORE_CORE_MEMORY_H
 #define LAPSE_NODE_CORE_CORE_MEMORY_H
 
-#include "node/shared/memory.h"
-#include "raft/replica/replica.h"
+#include "node/core/context.h"
 
-struct core;
+struct memory_monitor;
 
-struct core_memory {
-    struct memory memory;
-    struct memory_use use; /* Result of the last check. */
-    uint64_t process;      /* memory_of_process at the last check. */
-    enum replica_memory state;
-    uint64_t short_node; /* The node whose memory shortage was last logged, or 0. */
-    int64_t short_ms;    /* When a node was last short of memory. */
-    int64_t trimmed_ms;
-    _Atomic(uint64_t) headroom_bytes;
-};
-
-/* Shrinks the queues that would take too much of a small node's memory. core_open calls it first. */
-void core_memory_open(struct core *core);
+/* Determines and logs the node's memory limit. */
+struct memory_monitor *memory_monitor_new(const struct core_context *context);
+/* Applies limits.memory-bytes after a reload. */
+void memory_monitor_reload(struct memory_monitor *monitor);
+void memory_monitor_free(struct memory_monitor *monitor);
 /* Returns the maximum size of each of the node's large queues and caches, which is an eighth of the node's memory
  * limit. */
-uint64_t core_memory_part(const struct core *core);
+uint64_t memory_monitor_part(const struct memory_monitor *monitor);
 /* Returns the number of bytes that the node can still allocate before all new access is refused. Any thread. */
-uint64_t core_memory_headroom(const struct core *core);
+uint64_t memory_monitor_headroom(const struct memory_monitor *monitor);
 /* Updates the memory state. Called every 100 ms, with `closely` set once a second. */
-void core_memory_update(struct core *core, uint64_t store_bytes, bool closely);
+void memory_monitor_update(struct memory_monitor *monitor, uint64_t store_bytes, bool closely);
 
 #endif

@@ -4,8 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "node/core/core_internal.h"
-#include "node/limits.h"
+#include "node/core/handlers_internal.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
 #include "proto/policy/policy.h"
@@ -129,7 +128,7 @@ static lapse_result add_lifecycle(struct core_call *call)
     return proto_written(&writer);
 }
 
-void core_objects_list(struct core_call *call)
+void handle_objects(struct core_call *call)
 {
     const enum object_kind kind = call->state.objects.kind;
     struct slice last = {0};

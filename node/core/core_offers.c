@@ -4,21 +4,21 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "node/core/core_internal.h"
+#include "node/core/handlers_internal.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
 
 static void add_offer(void *arg, const struct offer *offer)
 {
-    struct core_page *page = arg;
+    struct list_page *page = arg;
     if (lapse_is_ok(page->result))
         page->result = PROTO_ENCODE_ITEM(&page->call->response, offer, API_FIELD_LIST_OFFERS_RESPONSE_OFFERS, offer);
 }
 
-void core_offers_list(struct core_call *call)
+void handle_offers(struct core_call *call)
 {
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};
-    struct core_page page = {.call = call};
+    struct list_page page = {.call = call};
     char token[sizeof((lapse_v1_ListOffersRequest *)0)->page_token] = "";
     page.result = PROTO_ENCODE(&call->response, list_offers_response, PROTO_POINT(*call));
     if (store_list_offers(core_call_store(call), &previewer, call->time_ms, &call->state.offers_cursor, add_offer,
@@ -29,7 +29,7 @@ void core_offers_list(struct core_call *call)
     core_call_finish(call, page.result);
 }
 
-void core_offers_find(struct core_call *call)
+void handle_find_offer(struct core_call *call)
 {
     const struct store *store = core_call_store(call);
     const struct store_previewer previewer = {slice_str(call->principal), core_call_login(call)};

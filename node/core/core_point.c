@@ -17,10 +17,10 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "node/core/core_lease.h"
+#include "node/core/leases_internal.h"
 
 struct core_point {
-    struct core *core;
+    struct leases *leases;
     struct random_id instance;
     bool is_second;
     struct validity certificate;
@@ -70,13 +70,13 @@ struct validity core_point_certificate(const struct core_point *point)
     return point->certificate;
 }
 
-bool core_point_read_contact(struct core_point *point, struct point_contact *contact)
+bool core_point_read_contact(struct core_point *point, int64_t *time_ms, char problem[LIMIT_POINT_PROBLEM + 1])
 {
     CHECK(pthread_mutex_lock(&point->contact_lock) == 0);
-    contact->time_ms = point->contact_ms;
-    CHECK(slice_to_cstr(slice_str(point->problem), contact->problem, sizeof contact->problem));
+    *time_ms = point->contact_ms;
+    CHECK(slice_to_cstr(slice_str(point->problem), problem, LIMIT_POINT_PROBLEM + 1));
     CHECK(pthread_mutex_unlock(&point->contact_lock) == 0);
-    return contact->time_ms != 0;
+    return *time_ms != 0;
 }
 
 /* --- From the core to the edge ------------------------------------------------------------------------------------ */
@@ -107,7 +107,7 @@ static void send_admitted(struct core_point *point)
 
 static bool is_applied(const struct core_point *point)
 {
-    return store_revision(replica_store(point->core->replica)) >= point->admitted;
+    return store_revision(context_store(point->leases->context)) >= point->admitted;
 }
 
 /* An admission in a later term replaces the one that still waits. */
@@ -119,15 +119,15 @@ void core_point_on_admitted(struct core_point *point, uint64_t revision)
         send_admitted(point);
     } else {
         point->waits = true;
-        LIST_INSERT_HEAD(&point->core->points.waiting, point, in_waiting);
+        LIST_INSERT_HEAD(&point->leases->waiting, point, in_waiting);
     }
 }
 
 /* The waiting list is short, because it holds only the points that were admitted while this node lagged behind the
  * leader. */
-void core_points_applied(struct core *core)
+void core_points_applied(struct leases *leases)
 {
-    for (struct core_point *next, *point = LIST_FIRST(&core->points.waiting); point != NULL; point = next) {
+    for (struct core_point *next, *point = LIST_FIRST(&leases->waiting); point != NULL; point = next) {
         next = LIST_NEXT(point, in_waiting);
         if (is_applied(point)) {
             stop_waiting(point);
@@ -152,10 +152,10 @@ void core_point_on_ended(struct core_point *point, enum lease_end reason)
 }
 
 /* Unlinks all points at shutdown, without notification. The edges have either closed their streams or never will. */
-void core_points_end(struct core *core)
+void core_points_end(struct leases *leases)
 {
-    while (!LIST_EMPTY(&core->points.open))
-        unlink_point(LIST_FIRST(&core->points.open));
+    while (!LIST_EMPTY(&leases->open))
+        unlink_point(LIST_FIRST(&leases->open));
 }
 
 /* --- Opening and closing ------------------------------------------------------------------------------------------ */
@@ -163,8 +163,8 @@ void core_points_end(struct core *core)
 static void run_open(struct mail *mail)
 {
     struct core_point *point = CONTAINER_OF(mail, struct core_point, open_mail);
-    struct lease_node *node = core_lease_node(point->core);
-    if (node == NULL || point->core->closing)
+    struct lease_node *node = leases_node(point->leases);
+    if (node == NULL || point->leases->context->is_closing)
         return;
     if (point->is_second) {
         point->stream = lease_node_open_second(node, point->instance, point, clock_boot_us());
@@ -172,7 +172,7 @@ static void run_open(struct mail *mail)
         point->stream = lease_node_open(node, point->instance, point, clock_boot_us());
         lease_node_delegate(point->stream, &point->gate);
     }
-    LIST_INSERT_HEAD(&point->core->points.open, point, in_open);
+    LIST_INSERT_HEAD(&point->leases->open, point, in_open);
 }
 
 static struct core_point *open_point(const struct core_point *settings)
@@ -181,17 +181,17 @@ static struct core_point *open_point(const struct core_point *settings)
     *point = *settings;
     point->contact_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     point->open_mail.run = run_open;
-    renewal_gate_init(&point->gate, &point->core->points.renewals);
-    if (mailbox_post(core_mailbox(point->core), &point->open_mail))
+    renewal_gate_init(&point->gate, &point->leases->renewals);
+    if (mailbox_post(point->leases->context->mailbox, &point->open_mail))
         return point;
     free(point);
     return NULL;
 }
 
-struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
+struct core_point *core_point_open(struct leases *leases, struct mailbox *reply_to, struct random_id instance,
                                    struct validity certificate, const struct core_point_handler *handler, void *owner)
 {
-    return open_point(&(struct core_point){.core = core,
+    return open_point(&(struct core_point){.leases = leases,
                                            .instance = instance,
                                            .certificate = certificate,
                                            .reply_to = reply_to,
@@ -199,10 +199,10 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
                                            .owner = owner});
 }
 
-struct core_point *core_point_open_second(struct core *core, struct mailbox *reply_to, struct random_id instance,
+struct core_point *core_point_open_second(struct leases *leases, struct mailbox *reply_to, struct random_id instance,
                                           const struct core_point_handler *handler, void *owner)
 {
-    return open_point(&(struct core_point){.core = core,
+    return open_point(&(struct core_point){.leases = leases,
                                            .instance = instance,
                                            .is_second = true,
                                            .reply_to = reply_to,
@@ -219,7 +219,7 @@ static void run_closed(struct mail *mail)
 static void run_close(struct mail *mail)
 {
     struct core_point *point = CONTAINER_OF(mail, struct core_point, close_mail);
-    struct lease_node *node = core_lease_node(point->core);
+    struct lease_node *node = leases_node(point->leases);
     struct lease_stream *stream = point->stream;
     if (stream != NULL) {
         unlink_point(point);
@@ -234,7 +234,7 @@ void core_point_close(struct core_point *point)
     CHECK(!point->closed);
     point->closed = true;
     point->close_mail.run = run_close;
-    mailbox_post_response(core_mailbox(point->core), &point->close_mail);
+    mailbox_post_response(point->leases->context->mailbox, &point->close_mail);
 }
 
 /* --- Messages from a point ---------------------------------------------------------------------------------------- */
@@ -260,7 +260,7 @@ static void run_point_message(struct mail *mail)
 {
     struct queued *queued = CONTAINER_OF(mail, struct queued, mail);
     const struct core_point_notice *notice = &queued->notice;
-    struct lease_node *node = core_lease_node(queued->point->core); /* This may close the stream. */
+    struct lease_node *node = leases_node(queued->point->leases); /* This may close the stream. */
     struct lease_stream *stream = queued->point->stream;
     if (stream != NULL && notice->type == POINT_PING) {
         /* The pong's upper bound of cluster time is read after the point sent its ping, which is the only ordering that
@@ -268,7 +268,7 @@ static void run_point_message(struct mail *mail)
          * was admitted. */
         struct core_point *point = queued->point;
         queued->pong.ttl_ms = point->waits ? 0 : lease_node_renew(node, point->stream, clock_boot_us());
-        queued->pong.time_us = core_lease_time_us(point->core);
+        queued->pong.time_us = leases_time_us(point->leases);
         queued->mail.run = run_pong;
         mailbox_post_response(point->reply_to, &queued->mail);
         return;
@@ -303,14 +303,14 @@ bool core_point_notify(struct core_point *point, const struct core_point_notice 
     queued->point = point;
     queued->notice = *notice;
     atomic_fetch_add(&point->n_in_flight, 1);
-    if (mailbox_add(core_mailbox(point->core), &queued->mail))
+    if (mailbox_add(point->leases->context->mailbox, &queued->mail))
         return true;
     atomic_fetch_sub(&point->n_in_flight, 1);
     free(queued);
     return false;
 }
 
-void core_points_wake(struct core *core)
+void core_points_wake(struct leases *leases)
 {
-    mailbox_wake(core_mailbox(core));
+    mailbox_wake(leases->context->mailbox);
 }

@@ -20,8 +20,8 @@
 #include "node/leases/lease_node.h"
 #include "node/shared/mailbox.h"
 
-struct core;
 struct core_point;
+struct leases;
 
 struct core_point_handler {
     void (*on_admitted)(void *owner, uint64_t revision, bool again);
@@ -29,13 +29,13 @@ struct core_point_handler {
     void (*on_ended)(void *owner, enum lease_end reason);
 };
 
-/* Opens a stream. Returns NULL if the core's mailbox is full. */
-struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
+/* Opens a stream. `leases` is the result of core_leases. Returns NULL if the core's mailbox is full. */
+struct core_point *core_point_open(struct leases *leases, struct mailbox *reply_to, struct random_id instance,
                                    struct validity certificate, const struct core_point_handler *handler, void *owner);
 
 /* Opens a second stream (lease_node_open_second), or returns NULL like core_point_open. Its only notice is
  * POINT_CONFIRM, and its only callback is on_ended. */
-struct core_point *core_point_open_second(struct core *core, struct mailbox *reply_to, struct random_id instance,
+struct core_point *core_point_open_second(struct leases *leases, struct mailbox *reply_to, struct random_id instance,
                                           const struct core_point_handler *handler, void *owner);
 
 /* Renews the point's lease on the edge, in response to a ping (renewal_gate.h). If it returns no renewal, forward the
@@ -57,7 +57,7 @@ struct core_point_notice {
 /* Queues a message for the core, which may not run it until core_points_wake. Returns false if the core's mailbox is
  * full, in which case the caller must close the stream. */
 bool core_point_notify(struct core_point *point, const struct core_point_notice *notice);
-void core_points_wake(struct core *core);
+void core_points_wake(struct leases *leases);
 void core_point_close(struct core_point *point);
 
 #endif

@@ -1,7 +1,6 @@
 /* Lists the access that remains close to a revocation or lock, as far as the caller may read it. */
 #include "base/check.h"
-#include "node/core/core_internal.h"
-#include "node/limits.h"
+#include "node/core/handlers_internal.h"
 #include "proto/model.h"
 #include "store/remaining_access.h"
 
@@ -81,7 +80,7 @@ static bool is_restricted(const struct remaining_list *list, const struct barrie
             !slice_equal(grant.subject, slice_str(call->principal)));
 }
 
-lapse_result core_remaining_add(struct core_call *call, const struct barrier *barrier)
+lapse_result remaining_access_append(struct core_call *call, const struct barrier *barrier)
 {
     static const char *const reasons[] = {
         [REMAINING_COMPLETE] = "",

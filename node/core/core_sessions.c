@@ -1,4 +1,4 @@
-/* Calls about sessions: listing the open sessions with their points and grants, and terminating a session.
+/* Calls that wait for the termination of a session.
  *
  *   TERMINATE_SESSION applied --> WAITING --SESSION_ENDED event-------------------> OK
  *                                    |--termination not verified-----------------> ABORTED "FAILED" or "NOT ENDED"
@@ -7,67 +7,20 @@
  *                                    '--timeout----------------------------------> DEADLINE_EXCEEDED
  *
  * With `returns_outcome`, FAILED and NOT ENDED are returned in the response instead. */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "node/core/core_internal.h"
-#include "node/limits.h"
+#include "node/core/handlers_internal.h"
 #include "proto/api/error_outcome.h"
 #include "proto/model.h"
 #include "store/exposures.h"
 
-/* Maximum number of sessions scanned for one page. The limit is low because, to return a few hundred sessions, the
- * store scans all sessions of their point. */
-#define SCAN_MAX 512u
-/* A page token identifies the last session scanned: the revision of its point in hexadecimal, then its id, formatted
- * like a grant id. */
-#define PAGE_TOKEN_SIZE (16 + GRANT_ID_TEXT_SIZE)
-
-/* If the grant is no longer in the store, the session's owner is unknown, and only callers that see everything see
- * it. */
-static bool add_to_page(void *arg, const struct session *open)
-{
-    struct core_page *page = arg;
-    struct core_call *call = page->call;
-    struct grant grant = {0};
-    bool sees = store_get(core_call_store(call), open->grant, &grant) ? core_call_may_see(call, &grant)
-                                                                      : core_call_sees_all(call);
-    bool is_there = call->state.sessions.point.len == 0 || slice_equal(call->state.sessions.point, open->point);
-    if (!sees || !is_there || !store_filter_matches(&call->state.sessions.filter, &grant))
-        return true;
-    struct session session = *open;
-    session.subject = grant.subject;
-    session.resource = grant.resource;
-    page->result = PROTO_ENCODE_ITEM(&call->response, session, API_FIELD_LIST_SESSIONS_RESPONSE_SESSIONS, &session);
-    return core_page_count_item(page);
-}
-
-void core_sessions_list(struct core_call *call)
-{
-    struct core_page page = {.call = call, .size = call->state.sessions.page_size};
-    struct session_cursor cursor = call->state.sessions.cursor;
-    char token[PAGE_TOKEN_SIZE] = "";
-    page.result = PROTO_ENCODE(&call->response, list_sessions_response, PROTO_POINT(*call));
-    if (store_session_list(core_call_store(call), &cursor, SCAN_MAX, add_to_page, &page)) {
-        struct grant_id id;
-        memcpy(id.bytes, cursor.session.bytes, sizeof id.bytes);
-        (void)snprintf(token, sizeof token, "%016" PRIx64, cursor.point);
-        grant_id_format(id, token + 16);
-    }
-    if (lapse_is_ok(page.result))
-        page.result = PROTO_ENCODE(&call->response, list_sessions_response, .next_page_token = slice_str(token));
-    core_call_finish(call, page.result);
-}
-
-/* --- Termination -------------------------------------------------------------------------------------------------- */
-
 static void stop_waiting(struct core_call *call)
 {
-    CHECK(call->core->endings.n > 0);
+    CHECK(call->handlers->endings.n > 0);
     LIST_REMOVE(call, state.ending.in_endings);
-    call->core->endings.n--;
+    call->handlers->endings.n--;
 }
 
 /* `detail` explains an outcome other than OUTCOME_ENFORCED. Those outcomes are returned as errors, unless the caller
@@ -112,9 +65,9 @@ static void respond_unverified(struct core_call *call, enum outcome outcome, str
     respond_with_outcome(call, outcome, detail.message);
 }
 
-void core_session_wait(struct core_call *call, const struct store_outcome *outcome)
+void session_wait_begin(struct core_call *call, const struct store_outcome *outcome)
 {
-    struct core *core = call->core;
+    struct handlers *handlers = call->handlers;
     struct session session;
     const struct exposure *exposure;
     call->write.grant = outcome->grant;
@@ -126,25 +79,25 @@ void core_session_wait(struct core_call *call, const struct store_outcome *outco
         respond_unknown(call);
         return;
     }
-    if (core->endings.ended || core->endings.n == LIMIT_BARRIER_WAITS) {
+    if (handlers->endings.ended || handlers->endings.n == LIMIT_BARRIER_WAITS) {
         refuse_to_wait(call);
         return;
     }
     call->state.ending.instance = session.instance;
-    LIST_INSERT_HEAD(&core->endings.calls, call, state.ending.in_endings);
-    core->endings.n++;
-    if (call->state.ending.until_us < core->endings.due_us)
-        core->endings.due_us = call->state.ending.until_us;
+    LIST_INSERT_HEAD(&handlers->endings.calls, call, state.ending.in_endings);
+    handlers->endings.n++;
+    if (call->state.ending.until_us < handlers->endings.due_us)
+        handlers->endings.due_us = call->state.ending.until_us;
 }
 
 /* A session that continues under another grant is still open. */
-void core_sessions_event(struct core *core, const struct store_event *event)
+void session_waits_on_event(struct handlers *handlers, const struct store_event *event)
 {
     bool ended = event->type == STORE_EVENT_SESSION_ENDED && grant_id_is_zero(event->session->other_grant);
     struct exposure exposure = {0};
-    const bool is_exposed = !LIST_EMPTY(&core->endings.calls) && event->type == STORE_EVENT_EXPOSURE_OPENED &&
+    const bool is_exposed = !LIST_EMPTY(&handlers->endings.calls) && event->type == STORE_EVENT_EXPOSURE_OPENED &&
                             exposure_read(event->object->value, &exposure);
-    for (struct core_call *next, *call = LIST_FIRST(&core->endings.calls); call != NULL; call = next) {
+    for (struct core_call *next, *call = LIST_FIRST(&handlers->endings.calls); call != NULL; call = next) {
         next = LIST_NEXT(call, state.ending.in_endings);
         if (is_exposed && random_id_equal(&exposure.session.id, &call->state.ending.session) &&
             random_id_equal(&exposure.instance, &call->state.ending.instance)) {
@@ -192,32 +145,26 @@ static void respond_timeout(struct core_call *call)
     core_call_respond(call);
 }
 
-void core_sessions_flush(struct core *core)
+void session_waits_flush(struct handlers *handlers)
 {
     int64_t now_us = clock_boot_us();
-    if (now_us < core->endings.due_us)
+    if (now_us < handlers->endings.due_us)
         return;
-    core->endings.due_us = INT64_MAX;
-    for (struct core_call *next, *call = LIST_FIRST(&core->endings.calls); call != NULL; call = next) {
+    handlers->endings.due_us = INT64_MAX;
+    for (struct core_call *next, *call = LIST_FIRST(&handlers->endings.calls); call != NULL; call = next) {
         next = LIST_NEXT(call, state.ending.in_endings);
         if (now_us >= call->state.ending.until_us)
             respond_timeout(call);
-        else if (call->state.ending.until_us < core->endings.due_us)
-            core->endings.due_us = call->state.ending.until_us;
+        else if (call->state.ending.until_us < handlers->endings.due_us)
+            handlers->endings.due_us = call->state.ending.until_us;
     }
 }
 
-void core_sessions_refuse(struct core *core)
+void session_waits_refuse(struct handlers *handlers)
 {
     struct core_call *call;
-    while ((call = LIST_FIRST(&core->endings.calls)) != NULL) {
+    while ((call = LIST_FIRST(&handlers->endings.calls)) != NULL) {
         stop_waiting(call);
         refuse_to_wait(call);
     }
-}
-
-void core_sessions_end(struct core *core)
-{
-    core->endings.ended = true;
-    core_sessions_refuse(core);
 }

@@ -6,40 +6,30 @@
  *
  * A node that has not connected since this node started also blocks the upgrade, because it may be an old node that is
  * down. */
-#include "node/core/core_internal.h"
+#include "node/core/handlers_internal.h"
 #include "proto/command/levels.h"
 
-struct peer_program core_program_of(const struct core *core, uint64_t id)
-{
-    struct peer_program program = {0, ""};
-    if (id == core->config.node_id)
-        program = (struct peer_program){level_newest(), LAPSE_VERSION};
-    else
-        (void)peers_program(core->peers, id, &program);
-    return program;
-}
-
-void core_upgrade_check(struct core *core)
+void upgrade_update_replica(struct handlers *handlers)
 {
     const struct replica_member *members = NULL;
-    uint32_t n = replica_members(core->replica, &members);
-    bool upgrading = core->raising > 0;
+    uint32_t n = replica_members(handlers->context->replica, &members);
+    bool upgrading = handlers->raising > 0;
     for (uint32_t i = 0; i < n; i++) {
-        struct peer_program program = core_program_of(core, members[i].id);
+        struct peer_program program = context_get_program(handlers->context, members[i].id);
         upgrading |=
             program.level != 0 && (program.level != level_newest() || strcmp(program.release, LAPSE_VERSION) != 0);
     }
-    replica_suspend_preference(core->replica, upgrading);
+    replica_suspend_preference(handlers->context->replica, upgrading);
 }
 
 /* Adds the nodes that do not support the requested level to the response, and counts them. */
 static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
 {
     const struct replica_member *members = NULL;
-    uint32_t n = replica_members(call->core->replica, &members);
+    uint32_t n = replica_members(call->context->replica, &members);
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
-        struct peer_program program = core_program_of(call->core, members[i].id);
+        struct peer_program program = context_get_program(call->context, members[i].id);
         if (program.level >= call->state.upgrade.level)
             continue;
         ++*n_old;
@@ -87,7 +77,7 @@ static lapse_result begin_response(struct core_call *call)
 static void on_raised(struct replica_write *write, const struct store_outcome *outcome)
 {
     struct core_call *call = write->owner;
-    call->core->raising--;
+    call->handlers->raising--;
     core_call_set_outcome(call, outcome);
     if (outcome->error.code != LAPSE_OK) {
         core_call_respond(call);
@@ -97,7 +87,7 @@ static void on_raised(struct replica_write *write, const struct store_outcome *o
     core_call_finish(call, begin_response(call));
 }
 
-void core_upgrade(struct core_call *call)
+void handle_upgrade(struct core_call *call)
 {
     uint32_t n_old = 0;
     bool is_reached = store_level(core_call_store(call)) >= call->state.upgrade.level;
@@ -109,8 +99,8 @@ void core_upgrade(struct core_call *call)
     if (!lapse_is_ok(result) || is_reached || n_old > 0 || call->state.upgrade.dry_run) {
         core_call_finish(call, result);
     } else {
-        call->core->raising++;
-        core_upgrade_check(call->core);
+        call->handlers->raising++;
+        upgrade_update_replica(call->handlers);
         /* Only this node has verified that the others support the level, so the write must not be forwarded to a new
          * leader. */
         call->write.proposal = (struct replica_write){.done = on_raised,
@@ -118,7 +108,7 @@ void core_upgrade(struct core_call *call)
                                                       .leader_only = true,
                                                       .received_us = call->requested_us,
                                                       .check_caller = core_call_check_caller};
-        replica_write_encoded(call->core->replica, &call->write.proposal, buf_slice(&call->write.command),
+        replica_write_encoded(call->context->replica, &call->write.proposal, buf_slice(&call->write.command),
                               core_call_remaining_ms(call));
     }
 }

@@ -7,14 +7,15 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "node/core/core_internal.h"
+#include "node/core/handlers_internal.h"
 #include "proto/grant/use_ledger.h"
 #include "proto/model.h"
 
 #define WRITE_MS 10000
 #define AGAIN_MS 200
 
-struct core_uses {
+struct uses {
+    const struct core_context *context;
     struct use_ledger *ledger;
     /* The batch of grant uses that is not committed yet, or empty. Retries use the same request key, so that the batch
      * is counted once. */
@@ -26,14 +27,12 @@ struct core_uses {
     int64_t stop_by_ms; /* Deadline for committing the last uses at shutdown, or 0 while uses are still accepted. */
 };
 
-static struct core_uses *uses_of(struct core *core)
+struct uses *uses_new(const struct core_context *context)
 {
-    if (core->uses == NULL) {
-        core->uses = mem_calloc(1, sizeof *core->uses);
-        core->uses->ledger = use_ledger_new();
-        buf_init(&core->uses->batch, LIMIT_OBJECT_BYTES);
-    }
-    return core->uses;
+    struct uses *uses = mem_calloc(1, sizeof *uses);
+    *uses = (struct uses){.context = context, .ledger = use_ledger_new()};
+    buf_init(&uses->batch, LIMIT_OBJECT_BYTES);
+    return uses;
 }
 
 /* Returns whether the check decides about real access. A check about the caller itself, or about a resource that the
@@ -45,38 +44,37 @@ static bool is_enforcement_check(const struct core_call *call)
            store_guards(core_call_store(call), caller, call->state.check.resource);
 }
 
-bool core_uses_count(struct core_call *call, const struct grant *grant)
+bool uses_count(struct uses *uses, struct core_call *call, const struct grant *grant)
 {
-    struct core *core = call->core;
     if (!is_enforcement_check(call))
         return true;
-    if (core->closing || uses_of(core)->stop_by_ms != 0)
+    if (uses->context->is_closing || uses->stop_by_ms != 0)
         return false;
-    if (!use_ledger_add(core->uses->ledger, grant->id, 1, call->time_ms, call->time_ms) && !core->uses->was_full) {
-        core->uses->was_full = true;
+    if (!use_ledger_add(uses->ledger, grant->id, 1, call->time_ms, call->time_ms) && !uses->was_full) {
+        uses->was_full = true;
         log_warn("too many grants are in use at this node: some uses are not recorded",
                  LOG_U64("limit", LIMIT_USE_LEDGER));
     }
     return true;
 }
 
-void core_uses_event(struct core *core, const struct store_event *event)
+void uses_on_event(struct uses *uses, const struct store_event *event)
 {
-    if (core->uses != NULL && event->grant != NULL && grant_state_is_ended(event->grant->state))
-        use_ledger_finish(core->uses->ledger, event->grant->id);
+    if (event->grant != NULL && grant_state_is_ended(event->grant->state))
+        use_ledger_finish(uses->ledger, event->grant->id);
 }
 
 static void on_written(struct replica_write *write, const struct store_outcome *outcome)
 {
-    struct core *core = write->owner;
-    core->uses->is_writing = false;
+    struct uses *uses = write->owner;
+    uses->is_writing = false;
     if (outcome->error.code == LAPSE_OK || outcome->error.code == LAPSE_NOT_FOUND)
-        buf_clear(&core->uses->batch);
+        buf_clear(&uses->batch);
     else
-        core->uses->again_ms = clock_boot_ms() + AGAIN_MS;
+        uses->again_ms = clock_boot_ms() + AGAIN_MS;
 }
 
-static void build_batch(struct core_uses *uses, int64_t now_ms)
+static void build_batch(struct uses *uses, int64_t now_ms)
 {
     struct buf taken;
     buf_init(&taken, LIMIT_OBJECT_BYTES);
@@ -89,51 +87,49 @@ static void build_batch(struct core_uses *uses, int64_t now_ms)
 }
 
 /* Writes at most one batch per housekeeping round, which bounds a node's write rate. */
-void core_uses_housekeep(struct core *core)
+void uses_housekeep(struct uses *uses)
 {
-    struct core_uses *uses = core->uses;
     char name[32];
     int64_t now_ms = clock_boot_ms();
-    if (uses == NULL || uses->is_writing || now_ms < uses->again_ms)
+    if (uses->is_writing || now_ms < uses->again_ms)
         return;
     if (uses->batch.len == 0)
         build_batch(uses, now_ms);
-    if (uses->batch.len == 0 || !core_has_quorum(core))
+    if (uses->batch.len == 0 || !uses->context->has_quorum)
         return;
-    (void)snprintf(name, sizeof name, "node %" PRIu64, core->config.node_id);
+    (void)snprintf(name, sizeof name, "node %" PRIu64, uses->context->config.node_id);
     const struct command command = {.type = COMMAND_RECORD_USE,
                                     .key = uses->key,
                                     .record_use = {.node = slice_str(name), .batch = buf_slice(&uses->batch)}};
-    uses->write = (struct replica_write){.done = on_written, .owner = core};
+    uses->write = (struct replica_write){.done = on_written, .owner = uses};
     uses->is_writing = true;
-    replica_write(core->replica, &uses->write, &command, WRITE_MS);
+    replica_write(uses->context->replica, &uses->write, &command, WRITE_MS);
 }
 
-void core_uses_flush_now(struct core *core)
+void uses_flush_now(struct uses *uses)
 {
-    uses_of(core)->is_hurried = true;
-    core_uses_housekeep(core);
+    uses->is_hurried = true;
+    uses_housekeep(uses);
 }
 
-bool core_uses_are_left(struct core *core)
+bool uses_are_left(struct uses *uses)
 {
-    struct core_uses *uses = uses_of(core);
     if (uses->stop_by_ms == 0)
         uses->stop_by_ms = clock_boot_ms() + LIMIT_USE_CLOSE_MS;
-    core_uses_housekeep(core);
-    return (uses->batch.len > 0 || use_ledger_waiting(uses->ledger) > 0) && core_has_quorum(core) &&
+    uses_housekeep(uses);
+    return (uses->batch.len > 0 || use_ledger_waiting(uses->ledger) > 0) && uses->context->has_quorum &&
            clock_boot_ms() < uses->stop_by_ms;
 }
 
-void core_uses_close(struct core *core)
+void uses_close(struct uses *uses)
 {
-    struct core_uses *uses = core->uses;
-    if (uses == NULL)
-        return;
     if (uses->is_writing)
-        replica_cancel_write(core->replica, &uses->write);
+        replica_cancel_write(uses->context->replica, &uses->write);
+}
+
+void uses_free(struct uses *uses)
+{
     use_ledger_free(uses->ledger);
     buf_free(&uses->batch);
     free(uses);
-    core->uses = NULL;
 }

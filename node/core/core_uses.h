@@ -5,18 +5,22 @@
 
 #include "node/core/core_call.h"
 
+struct uses;
+
+struct uses *uses_new(const struct core_context *context);
 /* Counts a check that `grant` has allowed, unless the check is only informational. Returns false if the node is
  * shutting down and no longer counts uses, in which case the caller must not allow the access. */
-bool core_uses_count(struct core_call *call, const struct grant *grant) LAPSE_MUST_USE;
-void core_uses_event(struct core *core, const struct store_event *event);
-void core_uses_housekeep(struct core *core);
+bool uses_count(struct uses *uses, struct core_call *call, const struct grant *grant) LAPSE_MUST_USE;
+void uses_on_event(struct uses *uses, const struct store_event *event);
+void uses_housekeep(struct uses *uses);
 /* Writes the pending counts of uses, and all later ones, without the usual batching delay. Call it when the shutdown
  * starts, while there may still be a quorum. */
-void core_uses_flush_now(struct core *core);
+void uses_flush_now(struct uses *uses);
 /* Stops accepting uses. Returns whether unrecorded uses remain that are worth waiting for. Call it after
- * core_uses_flush_now. */
-bool core_uses_are_left(struct core *core);
-/* Discards unrecorded uses. Call it before the replica is closed. */
-void core_uses_close(struct core *core);
+ * uses_flush_now. */
+bool uses_are_left(struct uses *uses);
+/* Cancels the write in progress. Call it before the replica is closed. Unrecorded uses are lost. */
+void uses_close(struct uses *uses);
+void uses_free(struct uses *uses);
 
 #endif

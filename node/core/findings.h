@@ -1,11 +1,11 @@
 /* The cluster's definition of health. A finding is one problem, with a severity, a culprit and a remedy.
  *
  *   diagnosis.c      members, quorum, lost audit records  --.
- *   core_findings.c  disks, certificates, points, roles   --+--> struct findings --> StatusResponse.findings, .verdict
+ *   checks.c         disks, certificates, points, roles   --+--> struct findings --> StatusResponse.findings, .verdict
  *
  * `lapse cluster status`, `lapse cluster check` and the console display these findings, and do not evaluate the figures
  * themselves. The alerts use their counts, in the metric lapse_findings. Each kind of finding is one row in findings.c,
- * and one in docs/operations/monitoring.md#findings. The functions perform no I/O. */
+ * one in docs/operations/monitoring.md#findings, and a check that adds it. The functions perform no I/O. */
 #ifndef LAPSE_NODE_CORE_FINDINGS_H
 #define LAPSE_NODE_CORE_FINDINGS_H
 

@@ -22,48 +22,48 @@ struct row {
     uint8_t bytes[];
 };
 
-struct refusals {
+struct denial_table {
     struct row *rows; /* A hash table. */
     uint32_t max;
     struct buf scratch;
 };
 
-struct refusals *refusals_new(uint32_t rows_max)
+struct denial_table *denial_table_new(uint32_t rows_max)
 {
-    struct refusals *refusals = mem_calloc(1, sizeof *refusals);
+    struct denial_table *table = mem_calloc(1, sizeof *table);
     CHECK(rows_max >= PART_TO_DROP);
-    refusals->max = rows_max;
-    buf_init(&refusals->scratch, LIMIT_REFUSAL_BYTES);
-    return refusals;
+    table->max = rows_max;
+    buf_init(&table->scratch, LIMIT_REFUSAL_BYTES);
+    return table;
 }
 
-static void remove_row(struct refusals *refusals, struct row *row)
+static void remove_row(struct denial_table *table, struct row *row)
 {
-    HASH_DEL(refusals->rows, row);
+    HASH_DEL(table->rows, row);
     free(row);
 }
 
-void refusals_free(struct refusals *refusals)
+void denial_table_free(struct denial_table *table)
 {
-    if (refusals == NULL)
+    if (table == NULL)
         return;
-    while (refusals->rows != NULL)
-        remove_row(refusals, refusals->rows);
-    buf_free(&refusals->scratch);
-    free(refusals);
+    while (table->rows != NULL)
+        remove_row(table, table->rows);
+    buf_free(&table->scratch);
+    free(table);
 }
 
-uint32_t refusals_rows(const struct refusals *refusals)
+uint32_t denial_table_rows(const struct denial_table *table)
 {
-    return HASH_COUNT(refusals->rows);
+    return HASH_COUNT(table->rows);
 }
 
-void refusals_forget(struct refusals *refusals, int64_t before_ms)
+void denial_table_forget(struct denial_table *table, int64_t before_ms)
 {
-    for (struct row *next, *row = refusals->rows; row != NULL; row = next) {
+    for (struct row *next, *row = table->rows; row != NULL; row = next) {
         next = row->hh.next;
         if (row->last_ms < before_ms)
-            remove_row(refusals, row);
+            remove_row(table, row);
     }
 }
 
@@ -116,11 +116,11 @@ static void set_ranks(struct eviction_key *keys, uint32_t n, bool of_subjects)
     }
 }
 
-static void evict_rows(struct refusals *refusals)
+static void evict_rows(struct denial_table *table)
 {
-    struct eviction_key *keys = mem_alloc(refusals_rows(refusals) * sizeof *keys);
+    struct eviction_key *keys = mem_alloc(denial_table_rows(table) * sizeof *keys);
     uint32_t n = 0;
-    for (struct row *row = refusals->rows; row != NULL; row = row->hh.next)
+    for (struct row *row = table->rows; row != NULL; row = row->hh.next)
         keys[n++] = (struct eviction_key){row->caller_has_no_role ? 0 : row->caller,
                                           row->caller_has_no_role ? row->caller : row->subject, row->last_ms, 0, row};
     qsort(keys, n, sizeof *keys, by_subject);
@@ -129,7 +129,7 @@ static void evict_rows(struct refusals *refusals)
     set_ranks(keys, n, false);
     qsort(keys, n, sizeof *keys, by_rank);
     for (uint32_t i = 0; i < n / PART_TO_DROP; i++)
-        remove_row(refusals, keys[i].row);
+        remove_row(table, keys[i].row);
     free(keys);
 }
 
@@ -144,30 +144,30 @@ static struct slice truncate_string(struct slice text, size_t max)
     return slice_of(text.data, max);
 }
 
-static struct slice identity_of(struct refusals *refusals, const struct refusal *refusal)
+static struct slice identity_of(struct denial_table *table, const struct refusal *refusal)
 {
     struct refusal same = *refusal;
     same.resource = truncate_string(refusal->resource, LIMIT_RESOURCE);
     same.message = truncate_string(refusal->message, LIMIT_REFUSAL_MESSAGE);
     same.first_ms = same.last_ms = 0;
     same.count = 0;
-    buf_clear(&refusals->scratch);
-    struct wire_writer writer = wire_writer(&refusals->scratch);
+    buf_clear(&table->scratch);
+    struct wire_writer writer = wire_writer(&table->scratch);
     refusal_write(&writer, &same);
     CHECK(!writer.failed); /* LIMIT_REFUSAL_BYTES fits the largest refusal. */
-    return buf_slice(&refusals->scratch);
+    return buf_slice(&table->scratch);
 }
 
-void refusals_count(struct refusals *refusals, const struct refusal *refusal)
+void denial_table_count(struct denial_table *table, const struct refusal *refusal)
 {
-    struct slice bytes = identity_of(refusals, refusal);
+    struct slice bytes = identity_of(table, refusal);
     if (bytes.len == 0)
         return;
     struct row *row;
-    HASH_FIND(hh, refusals->rows, bytes.data, (unsigned)bytes.len, row);
+    HASH_FIND(hh, table->rows, bytes.data, (unsigned)bytes.len, row);
     if (row == NULL) {
-        if (refusals_rows(refusals) == refusals->max)
-            evict_rows(refusals);
+        if (denial_table_rows(table) == table->max)
+            evict_rows(table);
         row = mem_alloc(sizeof *row + bytes.len);
         *row = (struct row){.caller = hash_chain_text(0, refusal->caller),
                             .subject = hash_chain_text(0, refusal->subject),
@@ -175,7 +175,7 @@ void refusals_count(struct refusals *refusals, const struct refusal *refusal)
                             .last_ms = refusal->last_ms,
                             .caller_has_no_role = refusal->caller_has_no_role};
         memcpy(row->bytes, bytes.data, bytes.len);
-        HASH_ADD_KEYPTR(hh, refusals->rows, row->bytes, (unsigned)bytes.len, row);
+        HASH_ADD_KEYPTR(hh, table->rows, row->bytes, (unsigned)bytes.len, row);
     }
     row->first_ms = refusal->first_ms < row->first_ms ? refusal->first_ms : row->first_ms;
     row->last_ms = refusal->last_ms > row->last_ms ? refusal->last_ms : row->last_ms;
@@ -196,7 +196,7 @@ static struct refusal refusal_of(const struct row *row)
     return refusal;
 }
 
-static bool matches_query(const struct row *row, const struct refusals_query *query, uint64_t subject)
+static bool matches_query(const struct row *row, const struct denial_query *query, uint64_t subject)
 {
     if (row->caller != subject && row->subject != subject)
         return false;
@@ -226,13 +226,13 @@ static int64_t distance_ms(const struct row *row, int64_t at_ms)
     return at_ms < row->first_ms ? row->first_ms - at_ms : at_ms > row->last_ms ? at_ms - row->last_ms : 0;
 }
 
-uint32_t refusals_find(const struct refusals *refusals, const struct refusals_query *query,
-                       struct refusal found[LIMIT_REFUSALS_FOUND])
+uint32_t denial_table_find(const struct denial_table *table, const struct denial_query *query,
+                           struct refusal found[LIMIT_REFUSALS_FOUND])
 {
     uint64_t subject = hash_chain_text(0, query->subject);
-    struct match *matches = mem_alloc((refusals_rows(refusals) + 1) * sizeof *matches);
+    struct match *matches = mem_alloc((denial_table_rows(table) + 1) * sizeof *matches);
     uint32_t n = 0;
-    for (const struct row *row = refusals->rows; row != NULL; row = row->hh.next)
+    for (const struct row *row = table->rows; row != NULL; row = row->hh.next)
         if (matches_query(row, query, subject))
             matches[n++] = (struct match){distance_ms(row, query->at_ms), row->last_ms, row};
     qsort(matches, n, sizeof *matches, by_distance);
@@ -245,10 +245,10 @@ uint32_t refusals_find(const struct refusals *refusals, const struct refusals_qu
 
 /* --- Serialization ------------------------------------------------------------------------------------------------ */
 
-lapse_result refusals_save(const struct refusals *refusals, struct buf *out)
+lapse_result denial_table_save(const struct denial_table *table, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
-    for (const struct row *row = refusals->rows; row != NULL; row = row->hh.next) {
+    for (const struct row *row = table->rows; row != NULL; row = row->hh.next) {
         /* The times and the count are a refusal's last fields, so the row's bytes can be copied unchanged. */
         const struct refusal rest = {.first_ms = row->first_ms, .last_ms = row->last_ms, .count = row->count};
         size_t begun = wire_begin(&writer, API_FIELD_EXPLAIN_RESPONSE_REFUSALS);
@@ -259,7 +259,7 @@ lapse_result refusals_save(const struct refusals *refusals, struct buf *out)
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-bool refusals_load(struct refusals *refusals, struct slice bytes)
+bool denial_table_load(struct denial_table *table, struct slice bytes)
 {
     struct wire_reader reader = wire_reader(bytes);
     struct wire_field field;
@@ -268,7 +268,7 @@ bool refusals_load(struct refusals *refusals, struct slice bytes)
         if (field.number != API_FIELD_EXPLAIN_RESPONSE_REFUSALS || field.type != WIRE_BYTES ||
             !refusal_read(field.bytes, &refusal))
             return false;
-        refusals_count(refusals, &refusal);
+        denial_table_count(table, &refusal);
     }
     return !reader.failed;
 }

@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
-#include "node/core/core_internal.h"
+#include "node/core/call_path_internal.h"
 #include "node/shared/metrics.h"
 
 /* An iteration of the loop starts no further read once its reads have run for this time. */
@@ -20,14 +20,14 @@
  * its watches. */
 #define WAITING_MAX 32768u
 
-void core_run_queue_open(struct core *core)
+void run_queue_init(struct call_path *path)
 {
-    paced_queue_init(&core->run_queue.calls, WAITING_MAX);
+    paced_queue_init(&path->run_queue.calls, WAITING_MAX);
 }
 
-void core_run_queue_add(struct core_call *call)
+void run_queue_add(struct core_call *call)
 {
-    struct paced_queue *calls = &call->core->run_queue.calls;
+    struct paced_queue *calls = &call->path->run_queue.calls;
     if (paced_queue_push(calls, fair_queue_owner(slice_str(call->principal)), &call->queued))
         metric_set(METRIC_LARGE_RESPONSES, calls->length);
     else
@@ -36,24 +36,23 @@ void core_run_queue_add(struct core_call *call)
 }
 
 /* Returns whether a write is in progress on this node, or was within AFTER_WRITE_US. */
-static bool is_writing(struct core *core, int64_t now_us)
+static bool is_writing(struct call_path *path, int64_t now_us)
 {
-    struct replica_status status;
-    replica_get_status(core->replica, &status);
-    if (status.writes_waiting > 0 || status.last_index != core->run_queue.applied_index)
-        core->run_queue.limited_until_us = now_us + AFTER_WRITE_US;
-    core->run_queue.applied_index = status.applied_index;
-    return now_us < core->run_queue.limited_until_us;
+    const struct replica_status status = context_get_status(path->context);
+    if (status.writes_waiting > 0 || status.last_index != path->run_queue.applied_index)
+        path->run_queue.limited_until_us = now_us + AFTER_WRITE_US;
+    path->run_queue.applied_index = status.applied_index;
+    return now_us < path->run_queue.limited_until_us;
 }
 
-int64_t core_run_queue_next_due_us(struct core *core)
+int64_t run_queue_next_due_us(struct call_path *path)
 {
-    if (core->run_queue.calls.length == 0)
+    if (path->run_queue.calls.length == 0)
         return INT64_MAX;
     const int64_t now_us = clock_boot_us();
-    const bool is_busy = is_writing(core, now_us);
-    const int64_t ready_us = paced_queue_ready_us(&core->run_queue.calls, now_us, is_busy);
-    return is_busy ? min_i64(ready_us, core->run_queue.limited_until_us) : ready_us;
+    const bool is_busy = is_writing(path, now_us);
+    const int64_t ready_us = paced_queue_ready_us(&path->run_queue.calls, now_us, is_busy);
+    return is_busy ? min_i64(ready_us, path->run_queue.limited_until_us) : ready_us;
 }
 
 /* Snapshots for enforcers do not count against the principal's share of the loop, because a revocation may be waiting
@@ -62,20 +61,20 @@ static int64_t run_call(struct paced_entry *entry)
 {
     struct core_call *call = CONTAINER_OF(entry, struct core_call, queued);
     const int64_t start_us = clock_boot_us();
-    const bool is_free = core_ops[call->op].is_snapshot && (core_call_roles(call) & ROLE_ENFORCER) != 0;
+    const bool is_free = call->spec->is_snapshot && (core_call_roles(call) & ROLE_ENFORCER) != 0;
     call->time_ms = core_call_current_time(call);
     core_call_run_now(call);
     return is_free ? 0 : clock_boot_us() - start_us;
 }
 
-void core_run_queue_tick(struct core *core)
+void run_queue_tick(struct call_path *path)
 {
-    struct paced_queue *calls = &core->run_queue.calls;
+    struct paced_queue *calls = &path->run_queue.calls;
     if (calls->length == 0)
         return;
     int64_t now_us = clock_boot_us();
     const int64_t until_us = now_us + ITERATION_US;
-    const bool is_busy = is_writing(core, now_us);
+    const bool is_busy = is_writing(path, now_us);
     while (now_us < until_us && paced_queue_run_next(calls, now_us, is_busy, run_call))
         now_us = clock_boot_us();
     metric_set(METRIC_LARGE_RESPONSES, calls->length);
@@ -88,9 +87,9 @@ static int64_t refuse_call(struct paced_entry *entry)
     return 0;
 }
 
-void core_run_queue_end(struct core *core)
+void call_path_close(struct call_path *path)
 {
     const int64_t after_delays_us = clock_boot_us() + PACED_QUEUE_DELAY_US_MAX;
-    while (core->run_queue.calls.length > 0)
-        CHECK(paced_queue_run_next(&core->run_queue.calls, after_delays_us, false, refuse_call));
+    while (path->run_queue.calls.length > 0)
+        CHECK(paced_queue_run_next(&path->run_queue.calls, after_delays_us, false, refuse_call));
 }

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/drift.h"
 #include "base/minmax.h"
-#include "node/core/core_internal.h"
+#include "node/core/call_path_internal.h"
 
 static bool matches_member(struct slice member, struct slice principal)
 {
@@ -39,14 +39,13 @@ static uint32_t roles_now(const struct core_call *call, int64_t *until_us)
 {
     const struct store *store = core_call_store(call);
     const struct slice me = slice_str(call->principal), login = core_call_login(call);
-    int64_t now_ms = max_i64(core_time_ms(call->core), store_time_ms(store)), until_ms;
+    int64_t now_ms = max_i64(context_time_ms(call->context), store_time_ms(store)), until_ms;
     uint32_t roles = store_roles_at(store, me, login, now_ms, &until_ms);
     *until_us = 0;
     if (until_ms == 0)
         return roles;
-    struct replica_status status;
     const int64_t now_us = clock_boot_us();
-    replica_get_status(call->core->replica, &status);
+    const struct replica_status status = context_get_status(call->context);
     if (status.time_ms == 0) /* This node has no cluster time. */
         return store_standing_roles(store, me, login, now_ms);
     now_ms = max_i64(now_ms, status.time_ms);

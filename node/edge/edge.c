@@ -12,7 +12,6 @@
 #include "base/log_queue.h"
 #include "base/random.h"
 #include "net/grpc/limits.h"
-#include "node/core/core_memory.h"
 #include "node/shared/call_metrics.h"
 #include "node/shared/metrics.h"
 #include "proto/api/health.h"

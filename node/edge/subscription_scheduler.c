@@ -3,9 +3,9 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/thread.h"
-#include "node/core/core_point.h"
 #include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
+#include "node/core/core_point.h"
 
 /* The budget of one slice (the scheduler's work in one loop iteration), in bytes of output. It corresponds to 0.1 to
  * 0.2 ms. Visiting a subscription or queueing a message costs a few memory accesses. Sending a connection's queue costs
@@ -249,7 +249,7 @@ static void on_slice(uv_check_t *check)
     struct subscription_scheduler *scheduler = &edge->scheduler;
     /* The gathered reports share the wakeup, and reach the leader together with the acknowledgements. */
     if (scheduler->wakes_core && !report_batch_submit(edge))
-        core_points_wake(edge->core);
+        core_points_wake(core_leases(edge->core));
     scheduler->wakes_core = false;
     serve_points(edge);
     serve_watches(edge);

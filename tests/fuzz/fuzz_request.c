@@ -11,9 +11,10 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/minmax.h"
 #include "node/api/services.h"
-#include "node/core/core_internal.h"
+#include "node/core/loop.h"
 #include "node/edge/edge_internal.h"
 #include "node/identity/login_port/login_port_internal.h"
 #include "node/identity/scim_port/scim_port_internal.h"
@@ -417,6 +418,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     sha256_of(&(struct slice){data, size}, 1, hash);
     memcpy(&choices, hash, sizeof choices);
     is_editing = size > 0;
+    if (core.context.clock == NULL)
+        core.context.clock = node_clock_new();
+    node_clock_publish(core.context.clock, clock_boot_ms());
     create_store();
     /* An empty input edits nothing, which proves that the unedited requests reach the store. */
     CHECK(fuzz_login(&person) || is_editing);

@@ -383,9 +383,10 @@ static lapse_result renew_files(struct login_port *port, bool validates, struct 
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     login_files_free(&fresh);
     if (port->files.signer != NULL)
-        core_set_login_certificates(port->core, login_signer_validity(port->files.signer),
-                                    port->files.presented.validity);
-    core_set_reload_error(port->core, CORE_LOGIN_CERTIFICATES, lapse_is_ok(result) ? "" : error->message);
+        certificate_monitor_set_login(core_certificates(port->core), login_signer_validity(port->files.signer),
+                                      port->files.presented.validity);
+    certificate_monitor_set_error(core_certificates(port->core), CORE_LOGIN_CERTIFICATES,
+                                  lapse_is_ok(result) ? "" : error->message);
     return result;
 }
 

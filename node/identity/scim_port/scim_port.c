@@ -350,7 +350,7 @@ static lapse_result renew_certificate(struct scim_port *port, bool validates, st
     struct https_certificate certificate;
     lapse_result result = login_files_read_server(port->config, &files, validates, &certificate, error);
     if (lapse_is_ok(result)) {
-        core_set_scim_certificate(port->core, certificate.validity);
+        certificate_monitor_set_scim(core_certificates(port->core), certificate.validity);
         https_show(&port->https, &certificate);
     }
     https_certificate_free(&certificate);
@@ -362,7 +362,7 @@ static bool on_files_changed(void *arg, bool again)
     struct lapse_error error;
     struct scim_port *port = arg;
     bool usable = lapse_is_ok(renew_certificate(port, true, &error));
-    core_set_reload_error(port->core, CORE_SCIM_CERTIFICATE, usable ? "" : error.message);
+    certificate_monitor_set_error(core_certificates(port->core), CORE_SCIM_CERTIFICATE, usable ? "" : error.message);
     if (usable)
         log_info("SCIM port certificate reloaded");
     else if (!again)

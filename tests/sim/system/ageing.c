@@ -5,7 +5,6 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "net/grpc/limits.h"
-#include "node/core/core_internal.h"
 #include "node/leases/lease_node_internal.h"
 #include "node/limits.h"
 #include "proto/command/exposure.h"
@@ -144,7 +143,7 @@ static void confirm_time(void *unused)
     struct lapse_client *operator= cluster_connect(OPERATOR, NULL);
     for (;; thread_sleep(200 * MILLISECOND)) {
         const struct cluster_node *leader = cluster_find_leader();
-        if (leader == NULL || !store_cluster_time(replica_store(leader->core->replica))->unverified)
+        if (leader == NULL || !store_cluster_time(replica_store(leader->context->replica))->unverified)
             continue;
         const struct lapse_set_time_args args = {.time_ms = clock_wall_ms(), .keep_grants = true};
         struct fault *outage = faults_record(WITH_AGEING, NULL);
@@ -246,7 +245,7 @@ static const struct store *await_leader_store(void)
     const struct cluster_node *leader;
     while ((leader = cluster_find_leader()) == NULL)
         thread_sleep(100 * MILLISECOND);
-    return replica_store(leader->core->replica);
+    return replica_store(leader->context->replica);
 }
 
 static bool has_grant_that_ended_by(uint64_t revision)

@@ -6,7 +6,6 @@
 
 #include "base/random.h"
 #include "client/lib/guard/guard_internal.h"
-#include "node/core/core_internal.h"
 #include "store/command_table.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
@@ -33,7 +32,7 @@ static const struct store *get_store(void)
     const struct cluster_node *leader;
     while ((leader = cluster_find_leader()) == NULL || leader->process->state != PROCESS_RUNNING)
         thread_sleep(POLL_INTERVAL_US);
-    return replica_store(leader->core->replica);
+    return replica_store(leader->context->replica);
 }
 
 /* --- Commands ----------------------------------------------------------------------------------------------------- */

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "base/minmax.h"
-#include "node/core/core_internal.h"
 #include "raft/peers/message.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/envelope.h"
@@ -28,7 +27,7 @@ static struct replica_status get_status(const struct cluster_node *node)
     if (node == NULL || node->node == NULL)
         return status;
     struct process *previous = process_enter(node->process);
-    replica_get_status(node->core->replica, &status);
+    replica_get_status(node->context->replica, &status);
     process_leave(previous);
     return status;
 }

@@ -3,6 +3,7 @@
 #ifndef LAPSE_TESTS_SIM_SYSTEM_CLUSTER_H
 #define LAPSE_TESTS_SIM_SYSTEM_CLUSTER_H
 
+#include "node/core/context.h"
 #include "node/core/core_call.h"
 #include "tests/sim/system/world.h"
 
@@ -17,8 +18,10 @@ struct cluster_node {
     struct process *process; /* The latest process, which may be dead. */
     struct node *node;       /* NULL unless the process has started and has not been asked to stop. */
     struct core *core;       /* Valid only while `node` is not NULL. */
-    bool has_known_leader;   /* The latest process has learned of a leader since it started. */
-    int64_t quorum_seen_us;  /* Last time at which it had a path to a majority of the nodes. */
+    /* The context of the latest process. It is already set while the node replays its log. */
+    const struct core_context *context;
+    bool has_known_leader;  /* The latest process has learned of a leader since it started. */
+    int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
 };
 
 extern struct cluster {

@@ -2,7 +2,6 @@
 
 #include "base/limits.h"
 #include "base/minmax.h"
-#include "node/core/core_internal.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
@@ -107,7 +106,7 @@ static bool is_joining(const struct cluster_node *node)
     const struct replica_member *members;
     if (!feature_is_enabled(WITH_RESTORE))
         return false;
-    for (uint32_t i = 0, n = replica_members(node->core->replica, &members); i < n; i++)
+    for (uint32_t i = 0, n = replica_members(node->context->replica, &members); i < n; i++)
         if (members[i].id == node->id)
             return members[i].role != REPLICA_VOTER;
     return true;

@@ -8,6 +8,7 @@
 #include "client/lib/api.h"
 #include "client/lib/guard/guard_internal.h"
 #include "node/core/core_audit.h"
+#include "node/core/core_lease.h"
 #include "proto/command/levels.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/breaks.h"
@@ -224,15 +225,24 @@ static void record_event(const struct store_event *event, int64_t now_ms)
     }
 }
 
-WRAP(void, core_audit_event, (struct core * core, const struct store_event *event, struct blob *watched))
+static const struct core_context *find_current_context(void)
 {
-    __real_core_audit_event(core, event, watched);
+    const struct cluster_node *node = cluster.nodes;
+    while (node->host != process_current()->host)
+        node++;
+    return node->context;
+}
+
+WRAP(void, audit_feed_on_event, (struct audit_feed * feed, const struct store_event *event, struct blob *watched))
+{
+    __real_audit_feed_on_event(feed, event, watched);
+    const struct core_context *context = find_current_context();
     if (history.is_frozen)
         return;
-    history.epoch = store_epoch(replica_store(core->replica));
+    history.epoch = store_epoch(context_store(context));
     if (event->revision > history.revision) {
-        history.has_newest_level = store_level(replica_store(core->replica)) == level_newest();
-        record_event(event, core_time_ms(core));
+        history.has_newest_level = store_level(context_store(context)) == level_newest();
+        record_event(event, context_time_ms(context));
     } else if (!chain_head_equal(event->head, &history.events[event->revision].head)) {
         oracle_report(ONE_HISTORY, "revision %" PRIu64 " differs from another node's", event->revision);
     }
@@ -257,7 +267,7 @@ static void allow_for_saved_clocks(void)
         world.grants[i]->deadline_us += late_us;
 }
 
-WRAP(void, core_lease_on_leadership, (struct core * core, enum replica_state state, uint64_t leader, uint64_t term))
+WRAP(void, leases_on_leadership, (struct leases * leases, enum replica_state state, uint64_t leader, uint64_t term))
 {
     if (state == REPLICA_LEADER) {
         history.elected_us = sim_now_us();
@@ -265,7 +275,7 @@ WRAP(void, core_lease_on_leadership, (struct core * core, enum replica_state sta
     }
     for (struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++)
         node->has_known_leader |= leader != 0 && node->host == process_current()->host;
-    __real_core_lease_on_leadership(core, state, leader, term);
+    __real_leases_on_leadership(leases, state, leader, term);
 }
 
 int64_t history_elected_us(void)
@@ -273,10 +283,10 @@ int64_t history_elected_us(void)
     return history.elected_us;
 }
 
-WRAP(void, core_audit_replaced, (struct core * core))
+WRAP(void, audit_feed_on_store_replaced, (struct audit_feed * feed))
 {
     oracle_count(COUNT_SNAPSHOTS);
-    __real_core_audit_replaced(core);
+    __real_audit_feed_on_store_replaced(feed);
 }
 
 bool history_has_lease_expiry(const uint8_t *instance)

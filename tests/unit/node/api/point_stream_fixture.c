@@ -9,14 +9,15 @@
 #include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_server.h"
 #include "node/api/services.h"
-#include "node/core/core_internal.h"
+#include "node/core/core.h"
 #include "node/core/core_refusals.h"
+#include "node/core/node_clock.h"
 #include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"
 #include "tests/support/stream_pair.h"
-#include "tests/unit/watch_event.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/watch_event.h"
 
 struct fixture f;
 
@@ -89,16 +90,28 @@ int64_t core_time_ms(const struct core *core)
     return 1000000 + f.now_ms;
 }
 
-void core_refusals_report(struct core *core, const struct refusal *refusal)
+struct leases *core_leases(struct core *core)
 {
     (void)core;
+    return NULL;
+}
+
+struct denials *core_denials(struct core *core)
+{
+    (void)core;
+    return NULL;
+}
+
+void denials_report(struct denials *denials, const struct refusal *refusal)
+{
+    (void)denials;
     f.n_refusals += refusal->count;
 }
 
-const struct store *core_call_store(const struct core_call *call)
+int64_t node_clock_time_ms(const struct node_clock *clock)
 {
-    (void)call;
-    return NULL; /* Only the core looks up roles, and the test acts as the core. */
+    (void)clock;
+    return 0; /* Only the core looks up roles, and the test acts as the core. */
 }
 
 static void tell_history(struct core_call *call)
@@ -263,20 +276,20 @@ void audit_abandon(struct audit *audit, struct audit_job *job)
     mailbox_post_response(job->reply_to, &job->mail);
 }
 
-struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
+struct core_point *core_point_open(struct leases *leases, struct mailbox *reply_to, struct random_id instance,
                                    struct validity certificate, const struct core_point_handler *handler, void *owner)
 {
-    (void)core, (void)reply_to, (void)instance, (void)certificate;
+    (void)leases, (void)reply_to, (void)instance, (void)certificate;
     f.point = handler;
     f.owner = owner;
     f.n_opened++;
     return (struct core_point *)&f;
 }
 
-struct core_point *core_point_open_second(struct core *core, struct mailbox *reply_to, struct random_id instance,
+struct core_point *core_point_open_second(struct leases *leases, struct mailbox *reply_to, struct random_id instance,
                                           const struct core_point_handler *handler, void *owner)
 {
-    return core_point_open(core, reply_to, instance, (struct validity){0}, handler, owner);
+    return core_point_open(leases, reply_to, instance, (struct validity){0}, handler, owner);
 }
 
 lapse_result standby_check_availability(struct edge_connection *connection, struct lapse_error *error)
@@ -305,9 +318,9 @@ void core_point_record_contact(struct core_point *point, int64_t now_ms, const c
     (void)now_ms, (void)problem;
 }
 
-void core_points_wake(struct core *core)
+void core_points_wake(struct leases *leases)
 {
-    (void)core;
+    (void)leases;
     f.n_woken++;
     f.n_told_when_woken = f.n_told;
 }

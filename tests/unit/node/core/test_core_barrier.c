@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "node/core/core_barrier.h"
 #include "node/core/core_lease.h"
+#include "node/core/handlers_internal.h"
 #include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
@@ -22,7 +23,11 @@
 
 /* --- replacements for the core ------------------------------------------------------------------------------------ */
 
-static struct core core;
+static struct mailbox mailbox;
+static struct turns turns;
+static const struct core_context context = {.mailbox = &mailbox, .turns = &turns, .has_quorum = true};
+static struct barrier_tracker tracker;
+static struct handlers handlers;
 static struct store *store;
 static uv_loop_t loop;
 static int64_t now_us;
@@ -45,7 +50,7 @@ int64_t clock_wall_ms(void)
     return now_us / 1000;
 }
 
-struct lease_node *core_lease_node(struct core *any)
+struct lease_node *leases_node(struct leases *any)
 {
     (void)any;
     return NULL;
@@ -65,20 +70,9 @@ void lease_node_unfollow(struct lease_node *node, uint64_t barrier)
     follows--;
 }
 
-struct mailbox *core_mailbox(struct core *any)
+const struct store *replica_store(const struct replica *replica)
 {
-    return &any->mailbox;
-}
-
-int64_t core_time_ms(const struct core *any)
-{
-    (void)any;
-    return store_time_ms(store);
-}
-
-const struct store *core_call_store(const struct core_call *call)
-{
-    (void)call;
+    (void)replica;
     return store;
 }
 
@@ -86,12 +80,6 @@ uint32_t core_call_roles(const struct core_call *call)
 {
     (void)call;
     return caller_roles;
-}
-
-bool core_has_quorum(const struct core *any)
-{
-    (void)any;
-    return true;
 }
 
 void core_call_respond(struct core_call *call)
@@ -118,28 +106,28 @@ static void setup(void)
     store = fixture_store(NULL);
     now_us = 1000 * MS;
     CHECK(uv_loop_init(&loop) == 0);
-    mailbox_init(&core.mailbox, &loop, 100, METRIC_EDGE_MAIL);
-    turns_init(&core.turns);
-    core_barriers_open(&core);
+    mailbox_init(&mailbox, &loop, 100, METRIC_EDGE_MAIL);
+    turns_init(&turns);
+    handlers.barrier_waits = barrier_waits_new(&context, NULL, &tracker);
 }
 
 static void teardown(void)
 {
-    core_barriers_end(&core);
+    barrier_waits_end(handlers.barrier_waits);
     expect_eq(follows, 0, "%d barriers are still followed", follows);
-    mailbox_close(&core.mailbox);
+    mailbox_close(&mailbox);
     CHECK(uv_run(&loop, UV_RUN_DEFAULT) == 0);
-    core_barriers_free(&core);
+    barrier_waits_free(handlers.barrier_waits);
     CHECK(uv_loop_close(&loop) == 0);
     store_free(store);
 }
 
-TestSuite(core_barrier, .init = setup, .fini = teardown);
+TestSuite(barrier_wait, .init = setup, .fini = teardown);
 
 static void on_event(void *arg, const struct store_event *event)
 {
     (void)arg;
-    core_barriers_event(&core, event);
+    barrier_waits_on_event(handlers.barrier_waits, event);
 }
 
 static struct store_outcome apply_command(const struct command *command)
@@ -222,7 +210,8 @@ static struct core_call *new_call(enum core_op op, uint32_t wait, int64_t wait_m
 {
     struct core_call *call = core_call_new(op, "user:ops", 5000);
     *answered = false;
-    call->core = &core;
+    call->context = &context;
+    call->handlers = &handlers;
     call->owner = answered;
     call->on_response = on_answered;
     call->state.wait.level = wait;
@@ -235,13 +224,13 @@ static struct core_call *submit_revoke(struct store_outcome outcome, uint32_t wa
 {
     struct core_call *call = new_call(CORE_WRITE, wait, 1000, answered);
     call->revision = outcome.revision;
-    core_barrier_on_mutation(call, &outcome);
+    barrier_wait_on_mutation(call, &outcome);
     return call;
 }
 
 static void flush_barriers(void)
 {
-    core_barriers_flush(&core);
+    barrier_waits_flush(handlers.barrier_waits);
 }
 
 static void advance_time(int64_t ms)
@@ -266,7 +255,7 @@ static struct lease_progress_point progress_point(const char *id, uint8_t level,
 static void report_progress(uint64_t barrier, struct lease_progress_point *points, uint32_t n)
 {
     const struct lease_progress progress = {.barrier = barrier, .n = n, .points = points};
-    core_barriers_progress(&core, &progress);
+    barrier_tracker_record_progress(&tracker, &progress);
     flush_barriers();
 }
 
@@ -275,7 +264,7 @@ static void report_progress(uint64_t barrier, struct lease_progress_point *point
 
 /* --- Revoke ------------------------------------------------------------------------------------------------------- */
 
-Test(core_barrier, without_points_a_revocation_is_enforced_immediately)
+Test(barrier_wait, without_points_a_revocation_is_enforced_immediately)
 {
     bool answered;
     struct core_call *call = submit_revoke(revoke_grant(active_grant()), ENFORCED, &answered);
@@ -285,7 +274,7 @@ Test(core_barrier, without_points_a_revocation_is_enforced_immediately)
     core_call_free(call);
 }
 
-Test(core_barrier, a_wait_ends_with_the_last_receipt_and_returns_the_barrier)
+Test(barrier_wait, a_wait_ends_with_the_last_receipt_and_returns_the_barrier)
 {
     struct random_id one = point("edge-1"), two = point("edge-2");
     struct store_outcome outcome = revoke_grant(active_grant());
@@ -311,7 +300,7 @@ Test(core_barrier, a_wait_ends_with_the_last_receipt_and_returns_the_barrier)
     core_call_free(call);
 }
 
-Test(core_barrier, a_session_that_could_not_be_ended_aborts_the_wait_and_is_reported)
+Test(barrier_wait, a_session_that_could_not_be_ended_aborts_the_wait_and_is_reported)
 {
     struct random_id one = point("edge-1"), two = point("edge-2");
     struct store_outcome outcome = revoke_grant(active_grant());
@@ -329,7 +318,7 @@ Test(core_barrier, a_session_that_could_not_be_ended_aborts_the_wait_and_is_repo
     core_call_free(modest);
 }
 
-Test(core_barrier, an_overlong_reason_is_truncated_in_the_message)
+Test(barrier_wait, an_overlong_reason_is_truncated_in_the_message)
 {
     char reason[LIMIT_RECEIPT_REASON + 1] = "the server db2 is silent: ";
     struct random_id one = point("edge-1");
@@ -345,7 +334,7 @@ Test(core_barrier, an_overlong_reason_is_truncated_in_the_message)
     core_call_free(call);
 }
 
-Test(core_barrier, points_that_cannot_terminate_sessions_are_listed_and_the_wait_fails)
+Test(barrier_wait, points_that_cannot_terminate_sessions_are_listed_and_the_wait_fails)
 {
     struct random_id one = point_that_ends("edge-1", TERMINATION_NONE), two = point("edge-2");
     struct store_outcome outcome = revoke_grant(active_grant());
@@ -368,12 +357,12 @@ static struct core_call *revoke_and_wait(uint32_t wait, int64_t wait_ms, bool *a
 {
     const struct store_outcome outcome = revoke_grant(active_grant());
     struct core_call *call = new_call(CORE_WRITE, wait, wait_ms, answered);
-    core_barrier_on_mutation(call, &outcome);
+    barrier_wait_on_mutation(call, &outcome);
     flush_barriers();
     return call;
 }
 
-Test(core_barrier, a_barrier_that_completes_soon_needs_no_progress_reports)
+Test(barrier_wait, a_barrier_that_completes_soon_needs_no_progress_reports)
 {
     const struct random_id instance = point("edge-1");
     bool answered;
@@ -388,12 +377,12 @@ Test(core_barrier, a_barrier_that_completes_soon_needs_no_progress_reports)
     core_call_free(call);
 }
 
-Test(core_barrier, a_slow_barrier_is_followed_long_before_the_call_times_out)
+Test(barrier_wait, a_slow_barrier_is_followed_long_before_the_call_times_out)
 {
     point("edge-1");
     bool answered;
     struct core_call *call = revoke_and_wait(ENFORCED, 5000, &answered);
-    expect_eq(core_barriers_next_due_us(&core), now_us + 250 * MS);
+    expect_eq(barrier_waits_next_due_us(handlers.barrier_waits), now_us + 250 * MS);
     advance_time(250);
     expect_eq(follows, 1);
     advance_time(4750);
@@ -402,7 +391,7 @@ Test(core_barrier, a_slow_barrier_is_followed_long_before_the_call_times_out)
     core_call_free(call);
 }
 
-Test(core_barrier, a_call_with_a_short_timeout_follows_the_barrier_at_once)
+Test(barrier_wait, a_call_with_a_short_timeout_follows_the_barrier_at_once)
 {
     point("edge-1");
     bool answered;
@@ -412,20 +401,20 @@ Test(core_barrier, a_call_with_a_short_timeout_follows_the_barrier_at_once)
     core_call_free(call);
 }
 
-Test(core_barrier, a_call_that_waits_until_received_follows_the_barrier_at_once)
+Test(barrier_wait, a_call_that_waits_until_received_follows_the_barrier_at_once)
 {
     point("edge-1");
     bool enforced_answered, received_answered;
     struct core_call *enforced = revoke_and_wait(ENFORCED, 5000, &enforced_answered);
     struct core_call *received = new_call(CORE_WRITE, RECEIVED, 5000, &received_answered);
-    core_barrier_on_mutation(received, &(struct store_outcome){.revision = enforced->state.wait.barrier});
+    barrier_wait_on_mutation(received, &(struct store_outcome){.revision = enforced->state.wait.barrier});
     expect_eq(follows, 1);
     advance_time(5000);
     core_call_free(enforced);
     core_call_free(received);
 }
 
-Test(core_barrier, a_timeout_lists_the_pending_points)
+Test(barrier_wait, a_timeout_lists_the_pending_points)
 {
     point("edge-1");
     point("edge-2");
@@ -435,7 +424,7 @@ Test(core_barrier, a_timeout_lists_the_pending_points)
     struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000),
                                             progress_point("edge-2", HAS_RECEIVED, 0)};
     report_progress(outcome.revision, points, 2);
-    expect_leq(core_barriers_next_due_us(&core), call->state.wait.until_us);
+    expect_leq(barrier_waits_next_due_us(handlers.barrier_waits), call->state.wait.until_us);
     advance_time(999);
     expect_not(answered);
     advance_time(1);
@@ -447,7 +436,7 @@ Test(core_barrier, a_timeout_lists_the_pending_points)
     core_call_free(call);
 }
 
-Test(core_barrier, all_have_received_before_their_receipts_are_committed)
+Test(barrier_wait, all_have_received_before_their_receipts_are_committed)
 {
     point("edge-1");
     struct store_outcome outcome = revoke_grant(active_grant());
@@ -463,7 +452,7 @@ Test(core_barrier, all_have_received_before_their_receipts_are_committed)
     core_call_free(enforced);
 }
 
-Test(core_barrier, unnamed_points_are_counted)
+Test(barrier_wait, unnamed_points_are_counted)
 {
     for (int i = 0; i < 20; i++) {
         char id[LIMIT_POINT_ID + 1];
@@ -492,7 +481,7 @@ Test(core_barrier, unnamed_points_are_counted)
     core_call_free(call);
 }
 
-Test(core_barrier, received_is_reached_when_no_point_is_pending)
+Test(barrier_wait, received_is_reached_when_no_point_is_pending)
 {
     point("edge-1");
     point("edge-2");
@@ -509,12 +498,12 @@ Test(core_barrier, received_is_reached_when_no_point_is_pending)
     expect(answered);
     expect_error(call, LAPSE_OK, "");
     expect_not(strict_answered);
-    core_barriers_end(&core);
+    barrier_waits_end(handlers.barrier_waits);
     core_call_free(call);
     core_call_free(strict);
 }
 
-Test(core_barrier, a_replayed_request_waits_for_the_original_barrier)
+Test(barrier_wait, a_replayed_request_waits_for_the_original_barrier)
 {
     struct random_id one = point("edge-1");
     uint64_t number = active_grant();
@@ -529,7 +518,7 @@ Test(core_barrier, a_replayed_request_waits_for_the_original_barrier)
     core_call_free(call);
 }
 
-Test(core_barrier, a_forgotten_barrier_has_an_unknown_outcome)
+Test(barrier_wait, a_forgotten_barrier_has_an_unknown_outcome)
 {
     const struct store_outcome outcome = {.revision = 1, .repeated = true}; /* No revocation has this revision. */
     bool answered;
@@ -539,7 +528,7 @@ Test(core_barrier, a_forgotten_barrier_has_an_unknown_outcome)
     core_call_free(call);
 }
 
-Test(core_barrier, a_wait_ends_when_a_replacement_store_lacks_its_barrier)
+Test(barrier_wait, a_wait_ends_when_a_replacement_store_lacks_its_barrier)
 {
     point("edge-1");
     struct store_outcome outcome = revoke_grant(active_grant());
@@ -547,7 +536,7 @@ Test(core_barrier, a_wait_ends_when_a_replacement_store_lacks_its_barrier)
     struct core_call *call = submit_revoke(outcome, ENFORCED, &answered);
     store_free(store);
     store = fixture_store(NULL); /* This store does not contain the barrier. */
-    core_barriers_replaced(&core);
+    barrier_waits_on_store_replaced(handlers.barrier_waits);
     flush_barriers();
     expect(answered);
     expect_error(call, LAPSE_DEADLINE_EXCEEDED, "no longer known");
@@ -556,7 +545,7 @@ Test(core_barrier, a_wait_ends_when_a_replacement_store_lacks_its_barrier)
 
 /* --- BulkRevoke --------------------------------------------------------------------------------------------------- */
 
-Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
+Test(barrier_wait, a_bulk_revocation_completes_after_its_scan_and_its_points)
 {
     struct random_id one = point("edge-1");
     for (int i = 0; i < 3; i++)
@@ -569,7 +558,7 @@ Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
     struct store_outcome outcome = apply_command(&command);
     bool answered;
     struct core_call *call = new_call(CORE_BULK_REVOKE, ENFORCED, 1000, &answered);
-    core_barrier_on_bulk_revocation(call, &outcome);
+    barrier_wait_on_bulk_revocation(call, &outcome);
     expect_not(answered);
     record_receipt(outcome.revision, one, RECEIPT_ENFORCED);
     flush_barriers();
@@ -585,13 +574,13 @@ Test(core_barrier, a_bulk_revocation_completes_after_its_scan_and_its_points)
 
 /* --- RevokeAndFollow ---------------------------------------------------------------------------------------------- */
 
-Test(core_barrier, revoke_and_follow_responds_once_with_the_barrier_also_after_a_timeout)
+Test(barrier_wait, revoke_and_follow_responds_once_with_the_barrier_also_after_a_timeout)
 {
     point("edge-1");
     const struct store_outcome outcome = revoke_grant(active_grant());
     bool answered;
     struct core_call *call = new_call(CORE_REVOKE_FOLLOW, ENFORCED, 1000, &answered);
-    core_barrier_on_followed_revocation(call, &outcome);
+    barrier_wait_on_followed_revocation(call, &outcome);
     struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000)};
     report_progress(outcome.revision, points, 1);
     expect_not(answered);
@@ -607,7 +596,7 @@ Test(core_barrier, revoke_and_follow_responds_once_with_the_barrier_also_after_a
 
 /* --- limits and cancellation -------------------------------------------------------------------------------------- */
 
-Test(core_barrier, a_client_that_disconnects_frees_its_wait)
+Test(barrier_wait, a_client_that_disconnects_frees_its_wait)
 {
     point("edge-1");
     struct store_outcome outcome = revoke_grant(active_grant());
@@ -615,32 +604,32 @@ Test(core_barrier, a_client_that_disconnects_frees_its_wait)
     struct core_call *call = submit_revoke(outcome, ENFORCED, &answered);
     struct core_call *stays = submit_revoke(outcome, ENFORCED, &other);
     call->is_abandoned = true;
-    core_barrier_abandon(call);
-    core_barrier_abandon(call);
+    barrier_wait_abandon(call);
+    barrier_wait_abandon(call);
     CHECK(uv_run(&loop, UV_RUN_NOWAIT) != 0);
     flush_barriers();
     expect(answered);
     expect_eq(call->error.code, LAPSE_CANCELLED);
     expect_not(other);
     core_call_free(call);
-    core_barriers_end(&core);
+    barrier_waits_end(handlers.barrier_waits);
     core_call_free(stays);
 }
 
-Test(core_barrier, a_client_that_disconnected_before_the_commit_does_not_wait)
+Test(barrier_wait, a_client_that_disconnected_before_the_commit_does_not_wait)
 {
     point("edge-1");
     struct store_outcome outcome = revoke_grant(active_grant());
     bool answered;
     struct core_call *call = new_call(CORE_WRITE, ENFORCED, 1000, &answered);
     call->is_abandoned = true;
-    core_barrier_abandon(call);
-    core_barrier_on_mutation(call, &outcome);
+    barrier_wait_abandon(call);
+    barrier_wait_on_mutation(call, &outcome);
     expect(answered);
     core_call_free(call);
 }
 
-Test(core_barrier, beyond_the_limit_a_revocation_takes_effect_and_is_pending_immediately)
+Test(barrier_wait, beyond_the_limit_a_revocation_takes_effect_and_is_pending_immediately)
 {
     static bool answered[LIMIT_BARRIER_WAITS + 1];
     static struct core_call *calls[LIMIT_BARRIER_WAITS + 1];
@@ -658,7 +647,7 @@ Test(core_barrier, beyond_the_limit_a_revocation_takes_effect_and_is_pending_imm
     }
 }
 
-Test(core_barrier, G8_requesters_cannot_use_the_waits_that_are_reserved_for_operators)
+Test(barrier_wait, G8_requesters_cannot_use_the_waits_that_are_reserved_for_operators)
 {
     static bool answered[LIMIT_BARRIER_WAITS + 1];
     static struct core_call *calls[LIMIT_BARRIER_WAITS + 1];
@@ -681,22 +670,22 @@ Test(core_barrier, G8_requesters_cannot_use_the_waits_that_are_reserved_for_oper
 
 static void serve_turns(void)
 {
-    while (turns_are_waiting(&core.turns))
-        turns_serve(&core.turns);
+    while (turns_are_waiting(&turns))
+        turns_serve(&turns);
     flush_barriers();
 }
 
-Test(core_barrier, G8_the_response_to_a_retry_is_built_in_a_turn_of_its_caller)
+Test(barrier_wait, G8_the_response_to_a_retry_is_built_in_a_turn_of_its_caller)
 {
     static const struct {
         enum core_op op;
         uint32_t wait;
         void (*on_written)(struct core_call *call, const struct store_outcome *outcome);
         enum lapse_code code;
-    } cases[] = {{CORE_WRITE, lapse_v1_WaitLevel_COMMITTED, core_barrier_on_mutation, LAPSE_OK},
-                 {CORE_WRITE, ENFORCED, core_barrier_on_mutation, LAPSE_ABORTED},
-                 {CORE_CHANGE, ENFORCED, core_barrier_on_change, LAPSE_ABORTED},
-                 {CORE_REVOKE_FOLLOW, ENFORCED, core_barrier_on_followed_revocation, LAPSE_ABORTED}};
+    } cases[] = {{CORE_WRITE, lapse_v1_WaitLevel_COMMITTED, barrier_wait_on_mutation, LAPSE_OK},
+                 {CORE_WRITE, ENFORCED, barrier_wait_on_mutation, LAPSE_ABORTED},
+                 {CORE_CHANGE, ENFORCED, barrier_wait_on_change, LAPSE_ABORTED},
+                 {CORE_REVOKE_FOLLOW, ENFORCED, barrier_wait_on_followed_revocation, LAPSE_ABORTED}};
     const struct random_id instance = point_that_ends("edge-1", TERMINATION_NONE);
     const struct store_outcome outcome = revoke_grant(active_grant());
     record_receipt(outcome.revision, instance, RECEIPT_ENFORCED);
@@ -706,7 +695,7 @@ Test(core_barrier, G8_the_response_to_a_retry_is_built_in_a_turn_of_its_caller)
             struct core_call *call = new_call(cases[i].op, cases[i].wait, 1000, &answered);
             call->turn_owner = turns_owner(call->principal);
             call->write.proposal.was_applied = was_applied;
-            turns_exhaust(&core.turns);
+            turns_exhaust(&turns);
             cases[i].on_written(call, &outcome);
             expect_eq(answered, was_applied, "case %zu", i);
             serve_turns();
@@ -717,20 +706,20 @@ Test(core_barrier, G8_the_response_to_a_retry_is_built_in_a_turn_of_its_caller)
     }
 }
 
-Test(core_barrier, G8_a_waiting_call_completes_in_a_turn_of_its_caller_unless_the_node_stops)
+Test(barrier_wait, G8_a_waiting_call_completes_in_a_turn_of_its_caller_unless_the_node_stops)
 {
     const struct random_id instance = point("edge-1");
     for (int is_stopping = 0; is_stopping <= 1; is_stopping++) {
         bool answered;
         struct core_call *call = revoke_and_wait(ENFORCED, 1000, &answered);
         call->turn_owner = turns_owner(call->principal);
-        turns_exhaust(&core.turns);
+        turns_exhaust(&turns);
         record_receipt(call->state.wait.barrier, instance, RECEIPT_ENFORCED);
         flush_barriers();
         advance_time(1000);
         expect_not(answered);
         if (is_stopping)
-            core_barriers_end(&core);
+            barrier_waits_end(handlers.barrier_waits);
         serve_turns();
         expect(answered);
         expect_error(call, is_stopping ? LAPSE_UNAVAILABLE : LAPSE_OK, "");
@@ -739,7 +728,7 @@ Test(core_barrier, G8_a_waiting_call_completes_in_a_turn_of_its_caller_unless_th
     }
 }
 
-Test(core_barrier, past_the_stores_limit_a_barrier_is_pending_immediately)
+Test(barrier_wait, past_the_stores_limit_a_barrier_is_pending_immediately)
 {
     point("edge-1");
     for (uint32_t i = 0; i < LIMIT_BARRIERS_OPEN; i++)
@@ -751,13 +740,13 @@ Test(core_barrier, past_the_stores_limit_a_barrier_is_pending_immediately)
     core_call_free(call);
 }
 
-Test(core_barrier, a_stopping_node_redirects_waiting_clients)
+Test(barrier_wait, a_stopping_node_redirects_waiting_clients)
 {
     point("edge-1");
     struct store_outcome outcome = revoke_grant(active_grant());
     bool before, after;
     struct core_call *early = submit_revoke(outcome, ENFORCED, &before);
-    core_barriers_end(&core);
+    barrier_waits_end(handlers.barrier_waits);
     struct core_call *late = submit_revoke(outcome, ENFORCED, &after);
     expect(before && after);
     expect_error(early, LAPSE_UNAVAILABLE, "`lapse barrier ");

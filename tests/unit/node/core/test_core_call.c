@@ -1,6 +1,9 @@
 /* Tests a call's turns and its memory on the core loop, with a real store. The test replaces the replica. */
 #include "base/wire.h"
-#include "node/core/core_internal.h"
+#include "node/core/call_path_internal.h"
+#include "node/core/core_refusals.h"
+#include "node/core/core_uses.h"
+#include "node/core/handlers_internal.h"
 #include "node/limits.h"
 #include "proto/lapse/v1/grants.pb.h"
 #include "tests/sim/system/runtime/wrap.h"
@@ -9,7 +12,10 @@
 
 #define DEADLINE_MS (T0 + 60000) /* Of a grant that is approved at T0. */
 
-static struct core core = {.time_offset_ms = CLOCK_NONE};
+static struct turns turns;
+static struct core_context context = {.turns = &turns, .has_quorum = true};
+static struct call_path path = {.context = &context};
+static struct handlers handlers;
 static struct store *store;
 static int64_t now_us = 1;
 static unsigned n_responses;
@@ -25,39 +31,41 @@ WRAP(const struct store *, replica_store, (const struct replica *replica))
     return store;
 }
 
-WRAP(bool, core_has_quorum, (const struct core *asked))
-{
-    return true;
-}
-
 WRAP(void, replica_read, (struct replica * replica, struct replica_read *read, int64_t timeout_ms))
 {
     read_timeout_ms = timeout_ms;
 }
 
-WRAP(bool, core_uses_count, (struct core_call * call, const struct grant *grant))
+WRAP(bool, uses_count, (struct uses * uses, struct core_call *call, const struct grant *grant))
 {
     return true;
 }
 
-WRAP(void, core_refusals_check, (struct core_call * call, enum grant_verdict verdict, const struct grant *nearest))
+WRAP(void, denials_count_check,
+     (struct denials * denials, struct core_call *call, enum grant_verdict verdict, const struct grant *nearest))
+{
+}
+
+WRAP(void, denials_count_call, (struct denials * denials, struct core_call *call))
 {
 }
 
 static void set_up(void)
 {
     store = fixture_store(NULL);
-    turns_init(&core.turns);
+    context.clock = node_clock_new();
+    turns_init(&turns);
     (void)fixture_must(store, fixture_request(1), T0);
     (void)fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
 }
 
 static void tear_down(void)
 {
+    node_clock_free(context.clock);
     store_free(store);
 }
 
-TestSuite(core_call, .init = set_up, .fini = tear_down);
+TestSuite(dispatch, .init = set_up, .fini = tear_down);
 
 static void count_response(struct core_call *call)
 {
@@ -67,7 +75,10 @@ static void count_response(struct core_call *call)
 static struct core_call *create_call(enum core_op op)
 {
     struct core_call *call = core_call_new(op, "user:ep", 5000);
-    call->core = &core;
+    call->spec = &core_ops[op];
+    call->handlers = &handlers;
+    call->context = &context;
+    call->path = &path;
     call->names = store_local_domains(store)->revision;
     call->turn_owner = turns_owner(call->principal);
     call->on_response = count_response;
@@ -81,12 +92,12 @@ static bool check_after_waiting(int64_t read_ms, int64_t wait_ms)
     call->state.check = (struct grant_query){slice_str("user:dev1"), slice_str("db/prod/orders"), slice_str("read")};
     n_responses = 0;
     core_call_run(&call->mail);
-    turns_serve(&core.turns);
-    turns_exhaust(&core.turns);
+    turns_serve(&turns);
+    turns_exhaust(&turns);
     call->read.done(&call->read, lapse_ok(), read_ms);
     expect_eq(n_responses, 0, "the check waits for a turn");
     now_us += wait_ms * 1000;
-    turns_serve(&core.turns);
+    turns_serve(&turns);
     expect_eq(n_responses, 1);
     expect_eq(call->error.code, LAPSE_OK, "%s", call->error.message);
 
@@ -98,7 +109,7 @@ static bool check_after_waiting(int64_t read_ms, int64_t wait_ms)
     return is_allowed;
 }
 
-Test(core_call, G3_a_check_that_has_waited_for_its_turn_uses_the_current_time)
+Test(dispatch, G3_a_check_that_has_waited_for_its_turn_uses_the_current_time)
 {
     expect(check_after_waiting(DEADLINE_MS - 1000, 900));
     expect_not(check_after_waiting(DEADLINE_MS - 1000, 1000));
@@ -111,19 +122,19 @@ static enum lapse_code start_after_waiting(int64_t wait_ms, bool is_cancelled)
     struct core_call *call = create_call(CORE_GET);
     call->deadline_us = now_us + call->timeout_ms * 1000;
     read_timeout_ms = 0;
-    turns_exhaust(&core.turns);
+    turns_exhaust(&turns);
     core_call_run(&call->mail);
     now_us += wait_ms * 1000;
     if (is_cancelled)
         core_call_abandon(call);
-    turns_serve(&core.turns);
+    turns_serve(&turns);
     const enum lapse_code code = call->error.code;
     expect_eq(read_timeout_ms > 0, code == LAPSE_OK);
     core_call_free(call);
     return code;
 }
 
-Test(core_call, a_call_that_has_waited_for_its_turn_runs_only_while_its_caller_waits)
+Test(dispatch, a_call_that_has_waited_for_its_turn_runs_only_while_its_caller_waits)
 {
     expect_eq(start_after_waiting(1, true), LAPSE_CANCELLED);
     expect_eq(start_after_waiting(5000, false), LAPSE_DEADLINE_EXCEEDED);
@@ -131,7 +142,7 @@ Test(core_call, a_call_that_has_waited_for_its_turn_runs_only_while_its_caller_w
     expect_eq(read_timeout_ms, 1001, "the remaining time is rounded up");
 }
 
-Test(core_call, after_a_pause_a_write_needs_a_new_confirmation_of_its_caller)
+Test(dispatch, after_a_pause_a_write_needs_a_new_confirmation_of_its_caller)
 {
     struct core_call *call = create_call(CORE_WRITE);
     struct replica_write proposal = {.owner = call};
@@ -153,13 +164,13 @@ Test(core_call, after_a_pause_a_write_needs_a_new_confirmation_of_its_caller)
     core_call_free(call);
 }
 
-Test(core_call, G8_a_rejected_write_is_charged_once_whether_or_not_it_has_entered_the_log)
+Test(dispatch, G8_a_rejected_write_is_charged_once_whether_or_not_it_has_entered_the_log)
 {
-    struct write_shares *shares = &core.writes.shares;
+    struct write_shares *shares = &path.writes.shares;
     const struct store_outcome rejection = {.error.code = LAPSE_FAILED_PRECONDITION};
     const struct command command = fixture_about(COMMAND_APPROVE, 1, "user:app1");
     const struct write_payer payer = write_find_payer(store, &command, ROLE_APPROVER);
-    core.has_served = true;
+    context.has_served = true;
     write_shares_update(shares, &(struct write_capacity){.writes_per_second = 1}, now_us);
     struct write_account *account = write_shares_get_account(shares, payer.principal);
     for (int n_writes = 1; n_writes <= 2; n_writes++) {
@@ -169,8 +180,8 @@ Test(core_call, G8_a_rejected_write_is_charged_once_whether_or_not_it_has_entere
         write_account_reserve(account, payer.kind, 0);
         call->write.proposal.was_applied = n_writes == 2;
         if (call->write.proposal.was_applied)
-            core_writes_on_applied(&core, &command, &rejection);
-        core_writes_finish(call, &rejection);
+            call_path_on_applied(&path, &command, &rejection);
+        writes_finish(call, &rejection);
         expect_eq(account->rates[payer.kind].paid_until_ns / 1000 - now_us, n_writes * 1000000);
         core_call_free(call);
     }
@@ -195,7 +206,7 @@ static enum lapse_code respond_with(struct memory_account *account, enum core_op
     return code;
 }
 
-Test(core_call, G8_only_large_reads_of_a_principal_beyond_its_share_are_rejected)
+Test(dispatch, G8_only_large_reads_of_a_principal_beyond_its_share_are_rejected)
 {
     struct memory_pool pool = {.size = 2 << 20};
     struct memory_account greedy = {&pool, "greedy"}, bystander = {&pool, "bystander"};

@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "node/core/core_lease.h"
 #include "node/core/core_point.h"
+#include "node/core/leases_internal.h"
 #include "tests/unit/unit.h"
 
 #define CORE_MAILBOX_MAX 8u
@@ -14,7 +14,9 @@
 /* --- replacements for the core ------------------------------------------------------------------------------------ */
 
 static uv_loop_t loop;
-static struct core core;
+static struct mailbox mailbox;
+static const struct core_context context = {.mailbox = &mailbox};
+static struct leases leases = {.context = &context};
 static struct mailbox edge;
 static uint64_t applied;   /* The store's revision. */
 static void *stream_owner; /* NULL if no stream is open. */
@@ -36,11 +38,6 @@ int64_t clock_wall_ms(void)
     return now_us / 1000;
 }
 
-struct mailbox *core_mailbox(struct core *any)
-{
-    return &any->mailbox;
-}
-
 const struct store *replica_store(const struct replica *replica)
 {
     (void)replica;
@@ -55,13 +52,13 @@ uint64_t store_revision(const struct store *store)
 
 static int a_node, a_stream;
 
-struct lease_node *core_lease_node(struct core *any)
+struct lease_node *leases_node(struct leases *any)
 {
     (void)any;
     return (struct lease_node *)&a_node;
 }
 
-int64_t core_lease_time_us(const struct core *any)
+int64_t leases_time_us(const struct leases *any)
 {
     (void)any;
     return 42000;
@@ -176,26 +173,26 @@ static int64_t read_clock(void *arg)
 
 static void setup(void)
 {
-    renewal_source_init(&core.points.renewals, read_clock, NULL);
+    renewal_source_init(&leases.renewals, read_clock, NULL);
     CHECK(uv_loop_init(&loop) == 0);
-    mailbox_init(&core.mailbox, &loop, CORE_MAILBOX_MAX, METRIC_EDGE_MAIL);
+    mailbox_init(&mailbox, &loop, CORE_MAILBOX_MAX, METRIC_EDGE_MAIL);
     mailbox_init(&edge, &loop, 1, METRIC_EDGE_MAIL);
 }
 
 static void teardown(void)
 {
-    mailbox_close(&core.mailbox);
+    mailbox_close(&mailbox);
     mailbox_close(&edge);
     CHECK(uv_run(&loop, UV_RUN_DEFAULT) == 0);
     CHECK(uv_loop_close(&loop) == 0);
 }
 
-TestSuite(core_point, .init = setup, .fini = teardown);
+TestSuite(point_mail, .init = setup, .fini = teardown);
 
 /* Delivers all pending mail. */
 static void deliver_mail(void)
 {
-    core_points_wake(&core);
+    core_points_wake(&leases);
     for (int i = 0; i < 5; i++)
         CHECK(uv_run(&loop, UV_RUN_NOWAIT) != 0);
 }
@@ -215,7 +212,7 @@ static void said_is(const char *expected)
 static struct core_point *open_point(void)
 {
     struct core_point *point =
-        core_point_open(&core, &edge, (struct random_id){{7}}, (struct validity){0}, &handler, &an_owner);
+        core_point_open(&leases, &edge, (struct random_id){{7}}, (struct validity){0}, &handler, &an_owner);
     expect_not_null(point);
     deliver_mail();
     expect_eq(stream_owner, point);
@@ -237,17 +234,17 @@ static bool send_ping(struct core_point *point, uint64_t sequence)
 
 /* --- tests -------------------------------------------------------------------------------------------------------- */
 
-Test(core_point, an_admission_is_reported_when_the_store_has_applied_its_revision)
+Test(point_mail, an_admission_is_reported_when_the_store_has_applied_its_revision)
 {
     struct core_point *point = open_point();
     applied = 9;
     core_point_on_admitted(point, 10);
-    core_points_applied(&core);
+    core_points_applied(&leases);
     deliver_mail();
     heard_is("");
     applied = 10;
-    core_points_applied(&core);
-    core_points_applied(&core);
+    core_points_applied(&leases);
+    core_points_applied(&leases);
     deliver_mail();
     heard_is("admitted 10; ");
     core_point_on_admitted(point, 10);
@@ -256,24 +253,24 @@ Test(core_point, an_admission_is_reported_when_the_store_has_applied_its_revisio
     close_point(point);
 }
 
-Test(core_point, a_later_admission_replaces_one_that_still_waits)
+Test(point_mail, a_later_admission_replaces_one_that_still_waits)
 {
     struct core_point *point = open_point();
     core_point_on_admitted(point, 10);
     core_point_on_admitted(point, 20);
     applied = 15;
-    core_points_applied(&core);
+    core_points_applied(&leases);
     deliver_mail();
     heard_is("");
     applied = 20;
-    core_points_applied(&core);
+    core_points_applied(&leases);
     deliver_mail();
     /* This is the first admission that the stream receives, so it is not flagged as repeated. */
     heard_is("admitted 20; ");
     close_point(point);
 }
 
-Test(core_point, nothing_is_renewed_before_the_admission_revision_is_applied)
+Test(point_mail, nothing_is_renewed_before_the_admission_revision_is_applied)
 {
     struct core_point *point = open_point();
     core_point_on_admitted(point, 10);
@@ -281,14 +278,14 @@ Test(core_point, nothing_is_renewed_before_the_admission_revision_is_applied)
     deliver_mail();
     heard_is("pong 1; ttl 0; ");
     applied = 10;
-    core_points_applied(&core);
+    core_points_applied(&leases);
     expect(send_ping(point, 2));
     deliver_mail();
     heard_is("admitted 10; pong 2; ttl 3000; ");
     close_point(point);
 }
 
-Test(core_point, messages_of_a_point_arrive_in_order)
+Test(point_mail, messages_of_a_point_arrive_in_order)
 {
     struct core_point *point = open_point();
     expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
@@ -298,10 +295,10 @@ Test(core_point, messages_of_a_point_arrive_in_order)
     said_is("received 5; enforced 4; goodbye 0; close 0; ");
 }
 
-Test(core_point, the_edge_renews_only_while_no_message_to_the_core_is_in_flight)
+Test(point_mail, the_edge_renews_only_while_no_message_to_the_core_is_in_flight)
 {
     struct core_point *point = open_point();
-    renewal_source_set(&core.points.renewals, now_us + 500000, 42000, now_us);
+    renewal_source_set(&leases.renewals, now_us + 500000, 42000, now_us);
     expect_eq(core_point_renew(point).ttl_ms, 0, "the gate is closed");
     renewal_gate_open(gate, 3000, 3100000);
     expect_eq(core_point_renew(point).ttl_ms, 3000);
@@ -317,7 +314,7 @@ Test(core_point, the_edge_renews_only_while_no_message_to_the_core_is_in_flight)
     close_point(point);
 }
 
-Test(core_point, a_closed_stream_receives_nothing)
+Test(point_mail, a_closed_stream_receives_nothing)
 {
     struct core_point *point = open_point();
     expect(send_ping(point, 1));
@@ -326,47 +323,47 @@ Test(core_point, a_closed_stream_receives_nothing)
     core_point_close(point);
     deliver_mail();
     heard_is("");
-    expect(LIST_EMPTY(&core.points.open));
+    expect(LIST_EMPTY(&leases.open));
 }
 
-Test(core_point, an_ended_stream_is_notified_once_and_its_messages_are_dropped)
+Test(point_mail, an_ended_stream_is_notified_once_and_its_messages_are_dropped)
 {
     struct core_point *point = open_point();
     core_point_on_admitted(point, 99);
     core_point_on_ended(point, LEASE_END_FENCED);
-    expect(LIST_EMPTY(&core.points.waiting));
+    expect(LIST_EMPTY(&leases.waiting));
     expect(send_ping(point, 1));
     expect(core_point_notify(point, &(struct core_point_notice){.type = POINT_ACK, .received = 5, .enforced = 4}));
     applied = 99;
-    core_points_applied(&core);
+    core_points_applied(&leases);
     deliver_mail();
     heard_is("ended 2; ");
     close_point(point);
     said_is(""); /* lease_node has dropped the stream, so no close is sent. */
 }
 
-Test(core_point, an_overloaded_core_rejects_messages_but_not_a_close)
+Test(point_mail, an_overloaded_core_rejects_messages_but_not_a_close)
 {
     struct core_point *point = open_point();
     for (uint32_t i = 0; i < CORE_MAILBOX_MAX; i++)
         expect(send_ping(point, i));
     expect_not(send_ping(point, 99));
-    expect_null(core_point_open(&core, &edge, (struct random_id){{8}}, (struct validity){0}, &handler, &an_owner));
+    expect_null(core_point_open(&leases, &edge, (struct random_id){{8}}, (struct validity){0}, &handler, &an_owner));
     core_point_close(point);
     deliver_mail();
     said_is("close 0; ");
 }
 
-Test(core_point, streams_that_outlive_the_leases_are_closed_without_them)
+Test(point_mail, streams_that_outlive_the_leases_are_closed_without_them)
 {
     struct core_point *point = open_point();
-    core_points_end(&core);
+    core_points_end(&leases);
     expect(send_ping(point, 1));
     close_point(point);
     said_is("");
 }
 
-Test(core_point, each_of_many_waiting_streams_is_notified)
+Test(point_mail, each_of_many_waiting_streams_is_notified)
 {
     struct core_point *points[6];
     for (size_t i = 0; i < ARRAY_LEN(points); i++) {
@@ -376,11 +373,11 @@ Test(core_point, each_of_many_waiting_streams_is_notified)
     core_point_close(points[2]);
     deliver_mail();
     applied = 10;
-    core_points_applied(&core);
+    core_points_applied(&leases);
     deliver_mail();
     heard_is("admitted 10; admitted 10; ");
     applied = 20;
-    core_points_applied(&core);
+    core_points_applied(&leases);
     deliver_mail();
     heard_is("admitted 20; admitted 20; admitted 20; ");
     for (size_t i = 0; i < ARRAY_LEN(points); i++) {

@@ -1,21 +1,20 @@
 /* Tests which data a caller may see, given its roles: what a role's scope restricts, and what lifts the restriction. */
 
-#include "node/core/core_internal.h"
+#include "node/core/call_path_internal.h"
+#include "tests/sim/system/runtime/wrap.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
+static const struct core_context context;
 static struct store *store;
 
-/* These functions replace the core. */
-const struct store *core_call_store(const struct core_call *call)
+WRAP(const struct store *, replica_store, (const struct replica *replica))
 {
-    (void)call;
     return store;
 }
 
-int64_t core_time_ms(const struct core *core)
+WRAP(int64_t, node_clock_time_ms, (const struct node_clock *clock))
 {
-    (void)core;
     return T0;
 }
 
@@ -45,6 +44,7 @@ static bool may_see(const char *principal, const char *resource)
     const struct grant grant = {
         .subject = slice_str("user:dev1"), .requester = slice_str("user:dev1"), .resource = slice_str(resource)};
     struct core_call *call = core_call_new(CORE_GET, principal, 1000);
+    call->context = &context;
     core_call_look_up_caller(call);
     bool seen = core_call_may_see(call, &grant);
     expect(seen || !core_call_sees_all(call));

@@ -3,7 +3,7 @@
 #include <signal.h>
 
 #include "net/grpc/grpc_client.h"
-#include "node/core/core_internal.h"
+#include "node/core/loop.h"
 #include "node/edge/edge_internal.h"
 #include "tests/unit/net/tls_fixture.h"
 
@@ -140,7 +140,10 @@ static void set_up(void)
     expect(file != NULL && fputs("spiffe://example.org/user/dev1\n", file) >= 0 && fclose(file) == 0);
     expect(lapse_is_ok(tls_identity_load(&files, &denying, NULL)));
     admission = admission_new(&(struct admission_limits){.calls_per_principal = 9, .requests_per_second = 99});
-    core.ring = ring_new(1, 1024);
+    core.context.ring = ring_new(1, 1024);
+    core.context.clock = node_clock_new();
+    core.endpoints = endpoints_new(&core.context);
+    core.memory = memory_monitor_new(&core.context);
     struct edge_options options = {
         .config = &config, .core = &core, .identity = fixture_identity(dir, "node"), .admission = admission};
     expect(lapse_is_ok(edge_open(&loop, &options, &edge, NULL)));
@@ -156,7 +159,10 @@ static void tear_down(void)
     expect_eq(uv_run(&loop, UV_RUN_DEFAULT), 0);
     expect_eq(uv_loop_close(&loop), 0);
     edge_free(edge);
-    ring_free(core.ring);
+    memory_monitor_free(core.memory);
+    endpoints_free(core.endpoints);
+    node_clock_free(core.context.clock);
+    ring_free(core.context.ring);
     admission_free(admission);
     tls_identity_unref(denying);
     fixture_remove(dir);

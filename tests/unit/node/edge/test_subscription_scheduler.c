@@ -9,15 +9,15 @@
 #include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_server.h"
 #include "node/api/services.h"
-#include "node/core/core_internal.h"
+#include "node/core/core.h"
 #include "node/core/core_point.h"
 #include "node/edge/subscription.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
 #include "tests/sim/prng.h"
 #include "tests/support/stream_pair.h"
-#include "tests/unit/watch_event.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/watch_event.h"
 
 #define EPOCH 7
 #define FIRST 100 /* The ring's initial revision. */
@@ -80,9 +80,15 @@ struct core_call *edge_new_call(enum core_op op, struct grpc_call *call, int64_t
     return request;
 }
 
-void core_points_wake(struct core *core)
+struct leases *core_leases(struct core *core)
 {
     (void)core;
+    return NULL;
+}
+
+void core_points_wake(struct leases *leases)
+{
+    (void)leases;
 }
 
 struct ring *core_ring(struct core *core)
@@ -95,12 +101,6 @@ int64_t core_time_ms(const struct core *core)
 {
     (void)core;
     return 1000000;
-}
-
-const struct store *core_call_store(const struct core_call *call)
-{
-    (void)call;
-    return NULL;
 }
 
 static uint64_t newest_revision(void)
