@@ -18,7 +18,7 @@
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
 #include "node/audit/audit.h"
-#include "node/core/core_refusals.h"
+#include "node/calls/denials.h"
 #include "node/edge/edge_internal.h"
 #include "node/limits.h"
 #include "node/shared/shares.h"

@@ -5,7 +5,7 @@
 #define LAPSE_NODE_API_SERVICE_PARSE_H
 
 #include "base/check.h"
-#include "node/core/core_call.h"
+#include "node/calls/call.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
 

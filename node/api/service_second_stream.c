@@ -18,7 +18,7 @@
 #include "node/api/services.h"
 #include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
-#include "node/core/core_point.h"
+#include "node/points/point_mail.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/enforcement.pb.h"
 

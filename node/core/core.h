@@ -11,11 +11,11 @@
 #define LAPSE_NODE_CORE_CORE_H
 
 #include "net/tls/tls.h"
+#include "node/calls/call.h"
 #include "node/config/config.h"
-#include "node/core/certificate_monitor.h"
-#include "node/core/core_call.h"
-#include "node/core/endpoints.h"
-#include "node/core/handlers.h"
+#include "node/handlers/handlers.h"
+#include "node/health/certificate_monitor.h"
+#include "node/membership/endpoints.h"
 #include "node/shared/ring.h"
 
 struct audit;
@@ -61,7 +61,7 @@ uint64_t core_silence_version(const struct core *core);
 struct mailbox *core_mailbox(struct core *core);
 /* Returns the audit, which is valid until core_close. Any thread. */
 struct audit *core_audit(struct core *core);
-/* These functions return the parts to which edges send mail (node/core/core_point.h, node/core/core_refusals.h). Any
+/* These functions return the parts to which edges send mail (node/points/point_mail.h, node/calls/denials.h). Any
  * thread. */
 struct leases *core_leases(struct core *core);
 struct denials *core_denials(struct core *core);

@@ -2,18 +2,18 @@
 #ifndef LAPSE_NODE_CORE_LOOP_H
 #define LAPSE_NODE_CORE_LOOP_H
 
-#include "node/core/backups.h"
-#include "node/core/call_path.h"
+#include "node/audit/audit_feed.h"
+#include "node/calls/call_path.h"
+#include "node/calls/denials.h"
 #include "node/core/core.h"
-#include "node/core/core_audit.h"
-#include "node/core/core_health.h"
-#include "node/core/core_hooks.h"
-#include "node/core/core_lease.h"
-#include "node/core/core_memory.h"
-#include "node/core/core_refusals.h"
-#include "node/core/core_uses.h"
-#include "node/core/disk_monitor.h"
-#include "node/core/membership.h"
+#include "node/handlers/backups.h"
+#include "node/handlers/uses.h"
+#include "node/health/disk_monitor.h"
+#include "node/health/memory_monitor.h"
+#include "node/health/node_health.h"
+#include "node/membership/membership.h"
+#include "node/points/leases.h"
+#include "node/webhooks/webhooks.h"
 #include "raft/log/disk_thread.h"
 
 /* A readiness check: a periodic linearizable read. Its success shows that the node is ready, and that the event ring

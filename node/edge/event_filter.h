@@ -8,7 +8,7 @@
 #ifndef LAPSE_NODE_EDGE_EVENT_FILTER_H
 #define LAPSE_NODE_EDGE_EVENT_FILTER_H
 
-#include "node/core/core_call.h"
+#include "node/calls/call.h"
 #include "node/edge/event_index.h"
 #include "node/shared/ring.h"
 

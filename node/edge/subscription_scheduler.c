@@ -5,7 +5,7 @@
 #include "base/thread.h"
 #include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
-#include "node/core/core_point.h"
+#include "node/points/point_mail.h"
 
 /* The budget of one slice (the scheduler's work in one loop iteration), in bytes of output. It corresponds to 0.1 to
  * 0.2 ms. Visiting a subscription or queueing a message costs a few memory accesses. Sending a connection's queue costs

@@ -1,6 +1,6 @@
-/* The metrics with the label `member`, which describe each member as this node observes it (node/core/diagnosis.h),
- * the metric that names unhealthy enforcement points (node/core/point_states.h), and the numbers of findings
- * (node/core/findings.h). Any thread may call these functions. */
+/* The metrics with the label `member`, which describe each member as this node observes it (node/health/diagnosis.h),
+ * the metric that names unhealthy enforcement points (node/health/point_states.h), and the numbers of findings
+ * (node/health/findings.h). Any thread may call these functions. */
 #ifndef LAPSE_NODE_SHARED_MEMBER_METRICS_H
 #define LAPSE_NODE_SHARED_MEMBER_METRICS_H
 

@@ -1,7 +1,7 @@
 /* A gate is a per-stream switch that allows an edge thread to renew the leases of enforcement points without a call to
  * the core (docs/design/leases.md#renewals-on-edge-threads).
  *
- *   core (lease_node.c)                          edge (core_point.c)
+ *   core (lease_node.c)                          edge (point_mail.c)
  *     renewal_source_set: node lease, time  -->
  *     renewal_gate_open                     -->    renewal_gate_issue: under the gate's lock, reads the clock, checks
  *     renewal_gate_close: the last expiry   <--    the gate and the node lease, and records the renewal's expiry

@@ -1,6 +1,6 @@
 /* Decides whether a cluster still serves after a change, that is, whether it commits entries and renews leases.
  *
- * The leader (node/core/core_viability.c) and the `lapse` command (client/cli/cluster_view.c) collect the evidence, and
+ * The leader (node/health/viability.c) and the `lapse` command (client/cli/cluster_view.c) collect the evidence, and
  * these pure functions evaluate it. All sets are bit sets of positions in the configuration. Majorities count the
  * configured voters, and a member without evidence counts as failed. See
  * docs/design/replication.md#planned-changes. */

@@ -1,5 +1,5 @@
 /* The audit records that a node stores. Raft does not replicate them, so each node reports them in its Hello
- * (peer_frame.h). node/core/audit_coverage.h compares the reports. */
+ * (peer_frame.h). node/health/audit_coverage.h compares the reports. */
 #ifndef LAPSE_RAFT_PEERS_AUDIT_INVENTORY_H
 #define LAPSE_RAFT_PEERS_AUDIT_INVENTORY_H
 

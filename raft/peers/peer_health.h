@@ -1,6 +1,6 @@
 /* The measurements that a node reports to all other nodes in its Hello (peer_frame.h). Except for `audit` and
- * PEER_FAULT_REPLAYING, they serve only for diagnosis (node/core/diagnosis.h) and for the checks of planned changes
- * (node/core/core_viability.c). */
+ * PEER_FAULT_REPLAYING, they serve only for diagnosis (node/health/diagnosis.h) and for the checks of planned changes
+ * (node/health/viability.c). */
 #ifndef LAPSE_RAFT_PEERS_PEER_HEALTH_H
 #define LAPSE_RAFT_PEERS_PEER_HEALTH_H
 

@@ -1,4 +1,4 @@
-/* The revision up to which each webhook has accepted events. The leader delivers the events (node/core/core_hooks.h),
+/* The revision up to which each webhook has accepted events. The leader delivers the events (node/webhooks/webhooks.h),
  * and its successor resumes from this revision. */
 #include "store/cluster/webhook_cursors.h"
 

@@ -101,7 +101,7 @@ OTHER_SEVERITY = {("node_unreachable", "critical"), ("exposure_open", "warning")
 
 
 def test_every_warning_and_critical_finding_raises_an_alert_of_its_severity(alerts, tmp_path):
-    kinds = set(re.findall(r'\[FINDING_\w+\] = \{"(\w+)"', (ROOT / "node/core/findings.c").read_text()))
+    kinds = set(re.findall(r'\[FINDING_\w+\] = \{"(\w+)"', (ROOT / "node/health/findings.c").read_text()))
     severities = dict(re.findall(r"- alert: (\w+)\n.*?labels: \{severity: (\w+)", alerts, re.S))
     for severity, own in OWN_ALERTS.items():
         for kind, name in own.items():

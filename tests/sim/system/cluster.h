@@ -3,8 +3,8 @@
 #ifndef LAPSE_TESTS_SIM_SYSTEM_CLUSTER_H
 #define LAPSE_TESTS_SIM_SYSTEM_CLUSTER_H
 
-#include "node/core/context.h"
-#include "node/core/core_call.h"
+#include "node/calls/call.h"
+#include "node/context/context.h"
 #include "tests/sim/system/world.h"
 
 #define OPERATOR "user:operator"

@@ -5,8 +5,8 @@
 #define LAPSE_TESTS_UNIT_NODE_API_POINT_STREAM_FIXTURE_H
 
 #include "node/audit/audit.h"
-#include "node/core/core_point.h"
 #include "node/edge/subscription.h"
+#include "node/points/point_mail.h"
 #include "node/shared/metrics.h"
 #include "proto/lapse/v1/enforcement.pb.h"
 

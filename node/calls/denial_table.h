@@ -1,0 +1,47 @@
+/* A table of the refusals of a node and its enforcement points. Each distinct refusal has one row, with a count and its
+ * first and last time. This module does no I/O.
+ *
+ *   denial_table_count --known refusal--> update the row's count and times
+ *        |
+ *        '--new refusal--> add a row; if the table is full, first evict an eighth of all rows
+ *
+ * A flood of identical refusals therefore costs one row, and a flood of distinct ones affects only its sender. Eviction
+ * starts with the caller that has the most rows, then with that caller's subject that has the most, and then with the
+ * least recent row. All callers without a role count as one caller, so together they cannot keep more rows than one
+ * caller with a role. */
+#ifndef LAPSE_NODE_CALLS_DENIAL_TABLE_H
+#define LAPSE_NODE_CALLS_DENIAL_TABLE_H
+
+#include "node/limits.h"
+#include "proto/responses.h"
+
+struct denial_table;
+
+struct denial_table *denial_table_new(uint32_t rows_max);
+void denial_table_free(struct denial_table *table);
+uint32_t denial_table_rows(const struct denial_table *table);
+
+/* Adds `refusal->count` occurrences between `first_ms` and `last_ms`. The strings are limited to the lengths in
+ * grants.options, and a longer resource or message is truncated. */
+void denial_table_count(struct denial_table *table, const struct refusal *refusal);
+/* Removes the refusals that last occurred before `before_ms`. */
+void denial_table_forget(struct denial_table *table, int64_t before_ms);
+
+struct denial_query {
+    struct slice subject;  /* The refused principal. Matches the caller or the subject. */
+    struct slice resource; /* A path or a subtree. Empty matches all refusals of the subject. */
+    struct slice action;
+    int64_t at_ms;
+};
+/* Finds the refusals nearest to `at_ms`, nearest first, and returns their number. A refusal for lack of any role
+ * matches every resource. The results point into the table and are valid until it changes. */
+uint32_t denial_table_find(const struct denial_table *table, const struct denial_query *query,
+                           struct refusal found[LIMIT_REFUSALS_FOUND]);
+
+/* Appends all rows as a lapse.v1.ExplainResponse that contains only refusals. */
+lapse_result denial_table_save(const struct denial_table *table, struct buf *out) LAPSE_MUST_USE;
+/* Loads the output of denial_table_save. Returns false if the input is truncated or malformed. The refusals that
+ * precede the defect are still loaded. */
+bool denial_table_load(struct denial_table *table, struct slice bytes);
+
+#endif
