@@ -5,7 +5,7 @@ Checks the layering of the server's object files in BUILD, which must be built c
 
 - An object may only refer to symbols of its own directory, or of one that is listed earlier. docs/ARCHITECTURE.md lists
   the top-level directories, and the README.md of each lists its subdirectories.
-- At most CYCLE_MAX files of store/ may refer to one another in a cycle.
+- In store/ and in node/, only a few files may refer to one another in a cycle (CYCLE_MAX).
 
 check_includes.py cannot see these dependencies if one header declares the functions of several directories."""
 
@@ -21,7 +21,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 # client/ and bench/ are not checked, because their tables of commands and of systems refer to directories that come
 # later in the layering order.
 DIRECTORIES = "base", "net", "proto", "store", "raft", "node"
-CYCLE_MAX = 5
+CYCLE_MAX = {"store": 5, "node": 10}
 
 
 def find_sources(build):
@@ -92,21 +92,21 @@ def main():
     build = pathlib.Path(sys.argv[1]).resolve()
     rules = Rules(ROOT)
     references = find_references(build, find_sources(build))
-    in_store = [reference for reference in references if reference[0].parts[0] == "store"]
-    if not in_store:
-        sys.exit(f"cannot check the calls: nm found no references in the objects of store/ in {build}")
-    errors, cycles = list(check_layers(references, rules)), find_cycles(in_store)
-    for cycle in cycles:
-        if len(cycle) > CYCLE_MAX:
-            errors.append(
-                f"{len(cycle)} files form a cycle, and the limit is {CYCLE_MAX}: {' '.join(sorted(map(str, cycle)))}"
-            )
+    errors, largest = list(check_layers(references, rules)), []
+    for top, limit in CYCLE_MAX.items():
+        within = [reference for reference in references if reference[0].parts[0] == top]
+        if not within:
+            sys.exit(f"cannot check the calls: nm found no references in the objects of {top}/ in {build}")
+        cycles = find_cycles(within)
+        largest.append(f"{max(map(len, cycles), default=0)} files in {top}/")
+        errors += [
+            f"{len(cycle)} files form a cycle, and the limit is {limit}: {' '.join(sorted(map(str, cycle)))}"
+            for cycle in cycles
+            if len(cycle) > limit
+        ]
     if errors:
         sys.exit("\n".join(errors) + "\nMove the shared function to a lower layer, or its caller to a higher one.")
-    print(
-        f"{len(references)} references follow the layering; "
-        f"the largest cycle in store/ has {max(map(len, cycles), default=0)} files"
-    )
+    print(f"{len(references)} references follow the layering; the largest cycles have {' and '.join(largest)}")
 
 
 if __name__ == "__main__":
