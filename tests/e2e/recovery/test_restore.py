@@ -482,12 +482,10 @@ class AuditBackup(unittest.TestCase):
     @pytest.mark.long
     def test_lock_is_reported_if_a_closed_cluster_has_more_records_than_are_compared(self):
         self.lapse("unlock", f"subject:{principal('dev2')}")
-        request = messages("grants").RequestRequest(
-            subject=principal("dev1"), resource="db/x", actions=["read"], justification="x", duration_ms=600_000
-        )
-        stub = self.cluster.stub("dev1", "Grants")
-        for _ in range(340):  # The restore records the end of each of these 17,000 grants.
-            for call in [stub.Request.future(request) for _ in range(50)]:
+        terms = dict(resource="db/x", actions=["read"], justification="x", duration_ms=600_000)
+        for user in ["dev1", "dev2"] * 170:  # The restore records the end of each of these 17,000 requests.
+            request = messages("grants").RequestRequest(subject=principal(user), **terms)
+            for call in [self.cluster.stub(user, "Grants").Request.future(request) for _ in range(50)]:
                 call.result()
         self.back_up_state()
         self.lock_and_back_up("dev2")
