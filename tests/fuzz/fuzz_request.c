@@ -186,7 +186,7 @@ static void call_method(const char *path, const char *caller, json_t *request)
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_IN);
     call->own = store_local_domains(store);
-    call->certificate_expires_ms = 2 * NOW_MS;
+    call->certificate.until_s = 2 * NOW_MS / 1000;
     outcome = (struct store_outcome){0};
     if (lapse_is_ok(
             json_value_to_message(schema_find_method(slice_str(path))->request, request, &bytes, &outcome.error))) {
