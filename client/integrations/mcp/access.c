@@ -102,7 +102,9 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
 
 void mcp_access_charge(struct mcp_access *access, uint32_t owner, int64_t began_us)
 {
-    time_debts_charge(&access->debts, owner, began_us, min_i64(clock_boot_us() - began_us, CHARGE_MAX_US));
+    /* A limited charge covers the end of the interval, so that the interval itself does not repay it. */
+    const int64_t now_us = clock_boot_us(), duration_us = min_i64(now_us - began_us, CHARGE_MAX_US);
+    time_debts_charge(&access->debts, owner, now_us - duration_us, duration_us);
 }
 
 bool mcp_access_has_time(const struct mcp_access *access, uint32_t owner)
