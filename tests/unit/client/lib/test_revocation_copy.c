@@ -182,6 +182,7 @@ Test(revocation_copy, other_errors_of_the_copy_are_ignored_and_it_is_not_retried
     } cases[] = {{FAKE_REFUSES},
                  {FAKE_ANSWERS_JUNK},
                  {FAKE_FAILS, {LAPSE_DEADLINE_EXCEEDED, "timeout"}},
+                 {FAKE_FAILS, {LAPSE_DEADLINE_EXCEEDED, "PENDING: too many calls are waiting", &pending}},
                  {FAKE_FAILS, {LAPSE_UNAVAILABLE, "committed, but this node has no quorum", &pending}}};
     struct fixture f;
     open_with_standby(&f);
