@@ -64,6 +64,15 @@ static struct validity pick_earlier(struct validity a, struct validity b)
     return b.until_s < a.until_s ? b : a;
 }
 
+/* Returns the file of the SCIM port's certificate, or "" if the port is off or presents the node's certificate. The
+ * port falls back to login.certificate even if the login port is off. */
+static const char *find_scim_certificate(const struct config *config)
+{
+    if (config->scim.host[0] == '\0')
+        return "";
+    return config->scim_certificate[0] != '\0' ? config->scim_certificate : config->login_certificate;
+}
+
 /* A port without a certificate of its own presents one of the others. */
 struct validity certificate_monitor_find_first(const struct certificate_monitor *monitor)
 {
@@ -73,7 +82,7 @@ struct validity certificate_monitor_find_first(const struct certificate_monitor 
         first = pick_earlier(first, monitor->login_signer);
     if (config->login.host[0] != '\0' && config->login_certificate[0] != '\0')
         first = pick_earlier(first, monitor->login_presented);
-    if (config->scim.host[0] != '\0' && config->scim_certificate[0] != '\0')
+    if (find_scim_certificate(config)[0] != '\0')
         first = pick_earlier(first, monitor->scim_presented);
     return first;
 }
@@ -122,8 +131,9 @@ void certificate_monitor_check(struct certificate_monitor *monitor)
     metric_set(METRIC_CA_LEFT_S, left_s(ca));
     expiry_warn_if_near(EXPIRY_OWN, monitor->context->config.certificate, own);
     check_login_certificates(monitor);
-    if (monitor->context->config.scim.host[0] != '\0' && monitor->context->config.scim_certificate[0] != '\0')
-        expiry_warn_if_near(EXPIRY_OWN, monitor->context->config.scim_certificate, monitor->scim_presented);
+    const char *scim_certificate = find_scim_certificate(&monitor->context->config);
+    if (scim_certificate[0] != '\0')
+        expiry_warn_if_near(EXPIRY_OWN, scim_certificate, monitor->scim_presented);
     expiry_warn_if_near(EXPIRY_CA, monitor->context->config.ca_file, ca);
     check_peer_certificates(monitor);
     metric_set(METRIC_CLIENTS_LEFT_S, expiry_clients_left_s());

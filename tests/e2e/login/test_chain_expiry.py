@@ -7,7 +7,7 @@ import pytest
 
 from tests.e2e.login.intermediate_ca import IntermediateCluster
 from tests.support.agent import Agent
-from tests.support.harness import LAPSED, eventually, free_ports, run, spiffe_id
+from tests.support.harness import LAPSE, LAPSED, Cluster, eventually, free_ports, run, spiffe_id
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.no_sanitizer
@@ -118,3 +118,20 @@ class ChainExpiry(unittest.TestCase):
         self.assertIn(NAME, cluster.output("operator", "whoami", code=2))
         cluster.install_chain("operator", 700, extra=cluster.sign_intermediate(-1))
         cluster.lapse("operator", "whoami")
+
+
+class ScimOnlyCluster(Cluster):
+    """The login port is off, and the SCIM port presents login.certificate, which expires in two days."""
+
+    def make(self):
+        super().make()
+        names = "--name", "port", "--host", "127.0.0.1"
+        run(LAPSE, "pki", "issue", "workload/port", "--dir", self.pki.dir, *names, "--days", 2)
+        self.settings["listen-scim"] = f"127.0.0.1:{free_ports(1)[0]}"
+        self.settings.update(zip(PORT_SETTINGS["login-port"], self.pki.files("port")))
+
+
+class ScimWithoutLoginPort(unittest.TestCase):
+    def test_the_certificate_that_the_port_inherits_is_reported(self):
+        (node,) = self.enterContext(ScimOnlyCluster(nodes=1, roles=False)).nodes
+        eventually("the metric", lambda: DAY_S < node.metric("lapse_certificate_remaining_seconds") <= 2 * DAY_S)
