@@ -248,13 +248,19 @@ static const struct store *await_leader_store(void)
     return replica_store(leader->context->replica);
 }
 
+/* Returns whether the store must keep the grant, because an exposure names it or it still has a stored child. */
+static bool is_retained(const struct store *store, struct grant_id id)
+{
+    return exposure_index_pins(&store->exposures, id) || parent_index_has_children(store, slot_find(store, id));
+}
+
 static bool has_grant_that_ended_by(uint64_t revision)
 {
     const struct store *store = await_leader_store();
     struct grant grant;
     for (uint32_t i = 0; i < world.n_grants; i++)
         if (store_get(store, world.grants[i]->id, &grant) && grant_state_is_ended(grant.state) &&
-            grant.ended_revision <= revision)
+            grant.ended_revision <= revision && !is_retained(store, grant.id))
             return true;
     return false;
 }
