@@ -20,6 +20,9 @@ lapse_result setting_address(const struct setting *setting, const char *value, v
                              struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result setting_address_or_off(const struct setting *setting, const char *value, void *config,
                                     struct lapse_error *error) LAPSE_MUST_USE;
+/* Parses a list of principals and prefixes into a string. Rejects a name without a colon, which matches no caller. */
+lapse_result setting_principals(const struct setting *setting, const char *value, void *config,
+                                struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Format the name of a setting's flag ("raft-heartbeat-ms") and of its variable ("LAPSED_RAFT_HEARTBEAT_MS"). */
 void setting_flag(const struct setting *setting, char name[SETTING_NAME_SIZE]);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "proto/grant/grant.h"
 
 void setting_flag(const struct setting *setting, char name[SETTING_NAME_SIZE])
 {
@@ -43,6 +44,16 @@ lapse_result setting_address_or_off(const struct setting *setting, const char *v
     return lapse_ok();
 }
 
+lapse_result setting_principals(const struct setting *setting, const char *value, void *config,
+                                struct lapse_error *error)
+{
+    struct slice rest = slice_str(value), name;
+    while (scope_next(&rest, &name))
+        if (name.len > 0 && name.data[name.len - 1] != '*' && memchr(name.data, ':', name.len) == NULL)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "accepted: %s", setting->accepted);
+    return setting_text(setting, value, config, error);
+}
+
 void setting_format(const struct setting *setting, const struct config *config, char value[SETTING_VALUE_SIZE])
 {
     const void *member = (const char *)config + setting->offset;
@@ -53,7 +64,7 @@ void setting_format(const struct setting *setting, const struct config *config, 
                             : setting->size == sizeof(uint64_t) ? *(const uint64_t *)member
                                                                 : *(const uint32_t *)member;
     value[0] = '\0';
-    if (setting->parse == setting_text)
+    if (setting->parse == setting_text || setting->parse == setting_principals)
         memcpy(value, member, setting->size);
     else if (setting->parse == setting_switch)
         (void)snprintf(value, SETTING_VALUE_SIZE, "%s", *(const bool *)member ? "yes" : "no");
