@@ -131,7 +131,8 @@ Test(config, a_bulk_requester_must_have_a_full_name)
     struct config config;
     struct lapse_error error;
     expect(lapse_is_ok(load_file("[limits]\nbulk-requesters = user:ci  spiffe://example.org/ci/* *", &config, &error)));
-    expect_eq(load_file("[limits]\nbulk-requesters = user:ci ci/deploy", &config, &error).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(load_file("[limits]\nbulk-requesters = user:ci ci/deploy", &config, &error).code,
+              LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "full names"), "%s", error.message);
 }
 
