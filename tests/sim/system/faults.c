@@ -186,7 +186,9 @@ static void stop_point(struct enforcement_point *point)
     }
     wait_for_exit(instance->process);
     thread_sleep(sim_spread(10 * MILLISECOND, HANDOVER_GAP_MS * MILLISECOND));
-    if (point->instance == instance && instance->has_exited_cleanly && !point->is_locked && sim_chance(90))
+    /* A second stop cancels the restart, so that the instance has written no table. */
+    if (point->instance == instance && instance->is_restarting && instance->has_exited_cleanly && !point->is_locked &&
+        sim_chance(90))
         point_start_successor(point);
     else
         point_start(point, false);
