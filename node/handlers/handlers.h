@@ -31,7 +31,7 @@ void handlers_on_leadership(struct handlers *handlers, uint64_t leader);
 
 /* Completes the waiting calls whose outcome is known. Call it at the end of an iteration. */
 void handlers_flush(struct handlers *handlers);
-/* Returns the boot time before which no waiting call times out. */
+/* Returns a lower bound, in boot time, for the deadlines of all pending calls. */
 int64_t handlers_next_due_us(const struct handlers *handlers);
 /* Continues the changes of leadership and membership, including the promotion of new nodes. */
 void handlers_housekeep(struct handlers *handlers);
