@@ -48,12 +48,14 @@ static bool keep_capabilities(uint64_t retained)
     return !has_others || syscall(SYS_capset, &header, sets) == 0;
 }
 
-lapse_result helper_drop_capability(struct lapse_error *error)
+lapse_result helper_drop_capabilities(bool has_privileged_port, struct lapse_error *error)
 {
-    if (keep_capabilities(~(1ULL << CAP_NET_ADMIN)))
+    /* The unit of 1.0.0-rc.2 cannot see a process that has CAP_NET_BIND_SERVICE. After a rollback, it stops such a
+     * process instead of restarting it with its sessions. */
+    const uint64_t unused = has_privileged_port ? 0 : 1ULL << CAP_NET_BIND_SERVICE;
+    if (keep_capabilities(~(1ULL << CAP_NET_ADMIN | unused)))
         return lapse_ok();
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot drop the capability CAP_NET_ADMIN: %s",
-                      strerror(errno));
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot drop the agent's capabilities: %s", strerror(errno));
 }
 
 /* --- The helper process ------------------------------------------------------------------------------------------- */

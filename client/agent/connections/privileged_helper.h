@@ -27,8 +27,9 @@ lapse_result helper_start(const struct helper_ports *ports, struct privileged_he
                           struct lapse_error *error) LAPSE_MUST_USE;
 void helper_stop(struct privileged_helper *helper); /* accepts NULL */
 bool helper_is_running(const struct privileged_helper *helper);
-/* Drops CAP_NET_ADMIN in the calling process, which must still be single-threaded. Fails with FAILED_PRECONDITION. */
-lapse_result helper_drop_capability(struct lapse_error *error) LAPSE_MUST_USE;
+/* Drops CAP_NET_ADMIN, and CAP_NET_BIND_SERVICE unless a listener needs it. The calling process must still be
+ * single-threaded. Fails with FAILED_PRECONDITION. */
+lapse_result helper_drop_capabilities(bool has_privileged_port, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Closes a connection, and blocks for some tens of microseconds. Returns OK if the connection is gone, and UNAVAILABLE
  * with the cause if it may still be open. Use it from one thread. */
