@@ -313,7 +313,7 @@ void session_host_renew_watchdog(const struct session_host *host, struct watchdo
 }
 
 /* Checks the CRLs for some sessions that have not been checked since the CA file was reloaded. A session outlasts the
- * expiry of its certificate and the replacement of its CA, because its grant limits it. */
+ * replacement of its CA, because its grant limits it. Its TLS stream closes by itself at an expiry (net/tls/tls.h). */
 static void verify_certificates(struct session_host *host)
 {
     static const char reason[] = "your certificate was revoked";
