@@ -198,20 +198,21 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
 
 /* --- --check ------------------------------------------------------------------------------------------------------ */
 
-void standing_check(struct standing_target target, standing_line_cb each, void *arg)
+bool standing_check(struct standing_target target, standing_line_cb each, void *arg)
 {
     char line[LIMIT_STANDING_ACCOUNT + LIMIT_REASON + 128], seen[64];
     struct scanner_scan scan;
     struct lapse_error error;
     struct tm day;
     size_t n = 0;
-    const bool knows_times =
-        lapse_is_ok(scan_begin(&scan, &target, &error)) && lapse_is_ok(scan_read_stored(&scan, &error));
+    lapse_result result = scan_begin(&scan, &target, &error);
+    if (lapse_is_ok(result))
+        result = scan_read_stored(&scan, &error);
     for (; n < scan.findings.n && !scan.findings.all[n].expected; n++) {
         const struct scanner_finding *finding = &scan.findings.all[n];
         const time_t seen_s =
             json_integer_value(json_object_get(scan_find_stored(&scan, finding), "first_seen_ms")) / 1000;
-        if (!knows_times || seen_s == 0 || gmtime_r(&seen_s, &day) == NULL ||
+        if (!lapse_is_ok(result) || seen_s == 0 || gmtime_r(&seen_s, &day) == NULL ||
             strftime(seen, sizeof seen, " (first seen %Y-%m-%d %H:%M UTC)", &day) == 0)
             *seen = '\0';
         (void)snprintf(line, sizeof line, "standing access: %s: %s: %s%s", finding_kinds[finding->kind],
@@ -227,4 +228,5 @@ void standing_check(struct standing_target target, standing_line_cb each, void *
     if (scan.problem != NULL)
         each(arg, target.database->name, line);
     scan_end(&scan);
+    return result.code != LAPSE_PERMISSION_DENIED;
 }

@@ -28,8 +28,9 @@ void scanners_stop(struct scanner *const *scanners, uint32_t n);
 /* Thread-safe. Any element may be NULL. */
 void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct exposition *page);
 
-/* Runs one scan for --check and formats it as human-readable lines. It reports nothing to the cluster. */
+/* Runs one scan for --check and formats it as human-readable lines. It reports nothing to the cluster. Returns false if
+ * the cluster denies the proxy's principal access. An unreachable cluster is not a denial. */
 typedef void (*standing_line_cb)(void *arg, const char *database, const char *line);
-void standing_check(struct standing_target target, standing_line_cb each, void *arg);
+bool standing_check(struct standing_target target, standing_line_cb each, void *arg);
 
 #endif

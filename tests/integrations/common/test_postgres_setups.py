@@ -176,6 +176,13 @@ class Setups(ProxyCase):
         self.server.reload()
         eventually("the prefix is reported", lambda: "add %c to log_line_prefix" in self.check(self.proxy)[1])
 
+    def test_check_fails_unless_the_certificate_has_the_role_enforcer(self):
+        for identity, expected in ("outsider", 1), ("dev1", 1), ("proxy1", 0):
+            with self.subTest(identity):
+                code, output = self.check(Proxy(self, identity, identity=identity))
+                self.assertEqual(code, expected, output)
+                self.assertEqual("has the role enforcer" in output, expected == 1, output)
+
     def test_generated_roles_cover_later_tables_and_check_names_the_others(self):
         plan = self.cluster.dir / "plan"
         run(
