@@ -240,6 +240,24 @@ Test(revocation_copy, the_delay_is_twice_the_median_latency)
     close_fixture(&f);
 }
 
+/* The copy usually responds first if its node is the leader. It has then waited only for the rest of the barrier. */
+Test(revocation_copy, the_delay_adapts_to_a_slow_cluster_although_the_copies_respond_first)
+{
+    struct fixture f;
+    open_with_standby(&f);
+    for (int i = 0; i < 3; i++) {
+        start_copied_revocation(&f, FAKE_SERVES);
+        expect_result(&f, LAPSE_OK);
+        uv_sleep(SETTLE_MS);
+        fake_node_release(f.current, FAKE_SERVES);
+    }
+    uv_sleep(SETTLE_MS);
+    const int64_t started_ms = clock_boot_ms();
+    start_copied_revocation(&f, FAKE_SERVES);
+    expect_geq(clock_boot_ms() - started_ms, 2 * SETTLE_MS);
+    close_fixture(&f);
+}
+
 /* A delay that doubled with each new median would exceed 2 s. */
 Test(revocation_copy, the_delay_does_not_grow_while_the_copies_succeed)
 {
