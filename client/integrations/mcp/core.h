@@ -101,6 +101,8 @@ enum mcp_stop_outcome {
     MCP_STOP_UNKNOWN, /* The call may still be running. */
 };
 
+/* Returns false while the AI agent has exceeded its share, so its server's messages must wait. */
+bool mcp_session_has_time(const struct mcp_session *session);
 /* Processes one serialized message from the server. `call` is the call on whose stream it arrived, or NULL if the core
  * must find the call from the message. Returns false if the message exceeds LIMIT_MCP_RESULT_VALUES, which the back end
  * handles like a message that is too long. */

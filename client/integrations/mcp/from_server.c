@@ -267,6 +267,11 @@ static void handle_message(struct mcp_session *session, struct mcp_call *call, s
     json_decref(message);
 }
 
+bool mcp_session_has_time(const struct mcp_session *session)
+{
+    return mcp_access_has_time(session->core->options.access, fair_queue_owner(slice_str(session->share->subject)));
+}
+
 /* The AI agent is charged for the server's messages, because its calls determine their size. */
 bool mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text)
 {

@@ -37,6 +37,8 @@
 #define NOTE_MS 10000
 /* Interval between attempts to open a session's stream. */
 #define LISTEN_RETRY_MS 2000
+/* Interval between attempts to deliver received data while the AI agent has exceeded its share. */
+#define SHARE_POLL_MS 20
 
 enum transfer_kind {
     TRANSFER_CALL,
@@ -444,8 +446,8 @@ static void finish_transfer(struct transfer *transfer)
 
 /* --- Steps -------------------------------------------------------------------------------------------------------- */
 
-/* Passes the received data to the core, as long as the core still wants it. */
-static void deliver_received(struct transfer *transfer)
+/* Passes the received data to the core within the AI agent's share. Returns the number of bytes passed or dropped. */
+static size_t deliver_received(struct transfer *transfer)
 {
     struct link *link = transfer->link;
     struct curl_header *named;
@@ -459,17 +461,17 @@ static void deliver_received(struct transfer *transfer)
             slice_is_text(slice_str(named->value), false))
             (void)slice_to_cstr(slice_str(named->value), link->id, sizeof link->id);
     }
-    if (!transfer->is_stream) {
-        /* A protocol error may arrive with status 400 or 404. Responses about the gateway's secret must not reach the
-         * AI agent. */
-        if (transfer->done && transfer->code == CURLE_OK && transfer->call != NULL &&
-            (transfer->status == 200 || transfer->status == 400 ||
-             (transfer->status == 404 && !transfer->in_session)) &&
-            !mcp_server_message(link->session, transfer->call, bytes))
-            transfer->code = CURLE_WRITE_ERROR;
-        return;
-    }
-    while (bytes.len > 0 && (transfer->call != NULL || link->listening == transfer)) {
+    if (!transfer->is_stream && (!transfer->done || (transfer->call != NULL && !mcp_session_has_time(link->session))))
+        return 0;
+    /* A protocol error may arrive with status 400 or 404. Responses about the gateway's secret must not reach the AI
+     * agent. */
+    if (!transfer->is_stream && transfer->code == CURLE_OK && transfer->call != NULL &&
+        (transfer->status == 200 || transfer->status == 400 || (transfer->status == 404 && !transfer->in_session)) &&
+        !mcp_server_message(link->session, transfer->call, bytes))
+        transfer->code = CURLE_WRITE_ERROR;
+    while (transfer->is_stream && bytes.len > 0 && (transfer->call != NULL || link->listening == transfer)) {
+        if (!mcp_session_has_time(link->session))
+            return transfer->received.len - bytes.len;
         if (!lapse_is_ok(event_reader_next(&transfer->events, &bytes, &data)) ||
             (data.len > 0 && !mcp_server_message(link->session, transfer->call, data))) {
             transfer->done = true;
@@ -477,7 +479,7 @@ static void deliver_received(struct transfer *transfer)
             break;
         }
     }
-    buf_clear(&transfer->received);
+    return transfer->received.len;
 }
 
 static void continue_stopping(struct transfer *transfer, uint64_t now_ms)
@@ -504,7 +506,7 @@ static void step_transfer(uv_timer_t *timer)
     struct transfer *transfer = CONTAINER_OF(timer, struct transfer, timer);
     struct link *link = transfer->link;
     uint64_t now_ms = uv_now(timer->loop), due_ms;
-    deliver_received(transfer);
+    buf_consume(&transfer->received, deliver_received(transfer));
     if (transfer->call != NULL && !mcp_call_hold(transfer->call, transfer->received.len + transfer->events.data.len)) {
         transfer->done = true;
         transfer->code = CURLE_WRITE_ERROR;
@@ -512,12 +514,17 @@ static void step_transfer(uv_timer_t *timer)
     if (transfer->call != NULL && transfer->stop != STOP_NONE)
         continue_stopping(transfer, now_ms);
     bool is_cancelled = (transfer->stop == STOP_SENT || transfer->stop == STOP_SENT_AGAIN) && transfer->other == NULL;
-    if (transfer->done || is_cancelled || transfer->stop == STOP_WITHHELD ||
+    /* Only a call with access waits for its data to be delivered, so the share never delays a termination. */
+    const bool is_delayed = transfer->received.len > 0 && transfer->code != CURLE_WRITE_ERROR &&
+                            (transfer->call != NULL ? mcp_call_may_pass(transfer->call) : link->listening == transfer);
+    if ((transfer->done && !is_delayed) || is_cancelled || transfer->stop == STOP_WITHHELD ||
         (transfer->end_ms != 0 && now_ms >= transfer->end_ms)) {
         finish_transfer(transfer);
         return;
     }
     due_ms = transfer->again_ms > now_ms ? MIN(transfer->again_ms, transfer->end_ms) : transfer->end_ms;
+    if (due_ms == 0 && transfer->received.len > 0)
+        due_ms = now_ms + SHARE_POLL_MS;
     if (now_ms < transfer->start_ms) {
         due_ms = transfer->start_ms;
     } else if (!transfer->started && (transfer->kind != TRANSFER_CALL || link->n_initializing == 0)) {

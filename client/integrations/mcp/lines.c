@@ -47,6 +47,10 @@ static void finish_reading(struct lines *lines, const char *reason)
 static bool read_some(struct lines *lines)
 {
     struct buf *in = &lines->in;
+    if (lines->callbacks->may_read != NULL && !lines->callbacks->may_read(lines->arg)) {
+        (void)uv_poll_stop(&lines->polls[STDIN_FILENO]);
+        return false;
+    }
     CHECK(lapse_is_ok(buf_reserve(in, READ_BYTES)));
     ssize_t n = read(lines->fds[STDIN_FILENO], in->data + in->len, READ_BYTES);
     if (n <= 0) {
@@ -84,6 +88,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 void lines_drain(struct lines *lines)
 {
+    if (!lines->ended)
+        (void)uv_poll_start(&lines->polls[STDIN_FILENO], UV_READABLE, on_readable);
     for (int i = 0; i < DRAIN_READS && !lines->ended && read_some(lines); i++)
         continue;
 }

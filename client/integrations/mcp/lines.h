@@ -19,6 +19,8 @@ struct lines_callbacks {
     /* Called just before bytes of a message with a `tag` are written. If it returns false, the message stays queued
      * until lines_withdraw is called. */
     bool (*may_write)(void *arg, void *tag);
+    /* Called before each read, unless it is NULL. If it returns false, reading pauses until lines_drain is called. */
+    bool (*may_read)(void *arg);
 };
 
 /* Takes ownership of both descriptors, even on failure. Returns NULL if one is a regular file, which cannot be
@@ -31,7 +33,7 @@ bool lines_send(struct lines *lines, const json_t *message, void *tag);
 /* Drops the message with this tag. Returns false if it was already written completely. A partly written message is cut
  * off so that it is not valid JSON. */
 bool lines_withdraw(struct lines *lines, void *tag);
-/* Immediately reads what has arrived. */
+/* Resumes reading, and immediately reads what has arrived, as far as `may_read` allows. */
 void lines_drain(struct lines *lines);
 /* Closes the descriptors and drops queued messages. Accepts NULL. */
 void lines_close(struct lines *lines);

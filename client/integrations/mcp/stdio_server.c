@@ -198,7 +198,7 @@ static void on_exit_of_supervisor(uv_process_t *handle, int64_t code, int signal
                   !all_dead              ? "some of the server's processes may still be running"
                   : link->reason != NULL ? link->reason
                                          : reason);
-    /* leave_process has read the remaining output. */
+    /* leave_process has read the remaining output, unless the AI agent has exceeded its share. */
     if (is_unexpected && !process->has_output && link->session != NULL)
         note_failed_start(link->server, mcp_session_subject(link->session), reason);
 }
@@ -237,6 +237,12 @@ static bool may_write(void *arg, void *tag)
 {
     const struct request *request = tag;
     return ((struct link *)arg)->state != LINK_KILLING && mcp_call_may_pass(request->call);
+}
+
+static bool may_read(void *arg)
+{
+    const struct link *link = arg;
+    return link->session == NULL || mcp_session_has_time(link->session);
 }
 
 /* --- Idle processes ----------------------------------------------------------------------------------------------- */
@@ -323,7 +329,7 @@ static void evict_if_unused(struct link *link, int64_t now_ms)
 /* Returns false if a limit of the machine is reached. */
 static bool start_process(struct link *link)
 {
-    static const struct lines_callbacks callbacks = {on_line, on_end, may_write};
+    static const struct lines_callbacks callbacks = {on_line, on_end, may_write, may_read};
     struct stdio_server *server = link->server;
     struct server_supervisor_page *page = MAP_FAILED;
     int to[2] = {-1, -1}, from[2] = {-1, -1}, memory = memfd_create(SERVER_SUPERVISOR_NAME, MFD_CLOEXEC);
@@ -603,8 +609,10 @@ struct stdio_server *stdio_server_new(struct enforcement_point *point, const str
 void stdio_server_tick(struct stdio_server *server)
 {
     for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry)) {
-        if (link->process != NULL)
+        if (link->process != NULL) {
             update_supervisor_deadline(link);
+            lines_drain(link->lines);
+        }
         if (is_idle(link))
             evict_if_unused(link, clock_boot_ms());
     }

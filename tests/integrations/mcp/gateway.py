@@ -6,6 +6,7 @@ import http.client
 import itertools
 import json
 import re
+import select
 import signal
 import subprocess
 import sys
@@ -106,6 +107,12 @@ class Gateway:
     def catch_up(self, grant, user="dev1"):
         revision = self.cluster.grants(user, "Get", grant_id=grant).grant.revision
         eventually("the gateway has caught up", lambda: self.metric("lapse_guard_revision") >= revision)
+
+
+def responded(connections, timeout_s=0):
+    """Returns the connections on which a response has started. Waits up to `timeout_s` for the first."""
+    readable = select.select([each.sock for each in connections], [], [], timeout_s)[0]
+    return [each for each in connections if each.sock in readable]
 
 
 class Raw:

@@ -76,8 +76,9 @@ def respond(message, line):
         if error := params["arguments"].pop("error", None):  # Respond like a relay, and keep running.
             os.write(1, json.dumps({"jsonrpc": "2.0", "id": message["id"], "error": error}).encode() + b"\n")
         if values := params["arguments"].pop("values", None):
-            os.write(1, json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": {"a": [0] * values}}).encode())
-            os.write(1, b"\n")
+            text = json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": {"a": [0.5] * values}})
+            TOOLS[params["name"]](**params["arguments"])
+            print(text, flush=True)
             return
         result = {"content": [{"type": "text", "text": json.dumps(TOOLS[params["name"]](**params["arguments"]))}]}
     os.write(1, json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}).encode() + b"\n")

@@ -17,7 +17,7 @@ import unittest
 
 import pytest
 
-from tests.integrations.mcp.gateway import INITIALIZE, META, NEW, Gateway, Raw
+from tests.integrations.mcp.gateway import INITIALIZE, META, NEW, Gateway, Raw, responded
 from tests.integrations.mcp.peers import CLIENTS, Agents, McpError, Server, text_of
 from tests.support.harness import (
     LAPSE,
@@ -678,6 +678,41 @@ class OddServers(unittest.TestCase):
         self.assertIn("may have had an effect", text_of(Raw.finish(connection).result))
         revoke(self.grant, code=0)
         self.assertEqual(self.verdicts("not_sent"), before)
+
+    def test_G8_large_results_get_only_a_share_of_the_loop_and_do_not_delay_a_revocation(self):
+        """The results of one user's 150 calls arrive while the gateway is frozen."""
+        large = {"a": [0.5] * 40_000}
+        for is_stream in False, True:
+            with self.subTest(is_stream=is_stream), contextlib.ExitStack() as stack:
+                grant, token = self.gateway.token(subject="user:dev2", user="dev2")
+                self.raw = Raw(self.gateway, token)
+                flood = dict(self.send(call_of(self.raw, "large")) for _ in range(150))
+                self.setUp()
+                with contextlib.ExitStack() as frozen:
+                    self.gateway.process.send_signal(signal.SIGSTOP)
+                    frozen.callback(self.gateway.process.send_signal, signal.SIGCONT)
+                    for connection, request in flood.items():
+                        stack.callback(connection.close)
+                        request.connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
+                        if is_stream:
+                            request.events().event(method="notifications/message", params=large)
+                            request.event(id=request.message["id"], result={})
+                            request.over.set()
+                        else:
+                            request.answer(result=large)
+                self.assertTrue(responded(flood, WAIT_TIMEOUT_S))
+                connection, request = self.send(call_of(self.raw, "echo"))
+                request.answer(result={})
+                self.assertEqual(Raw.finish(connection).result, {})
+                revoke(self.grant, code=0)
+                waiting = set(flood) - set(responded(flood))
+                self.assertTrue(waiting, "the other user's call and revocation have waited for all results")
+                messages = Raw.finish(responded(waiting, WAIT_TIMEOUT_S)[0]).messages
+                self.assertEqual(
+                    [each.get("params", each.get("result")) for each in messages], [large, {}] if is_stream else [large]
+                )
+                # The remaining results are not parsed, so they prove nothing. The stream may have been the last one.
+                cluster.lapse("operator", "revoke", grant, "--reason", "enough", code=None if is_stream else 7)
 
     def test_G8_a_result_with_too_many_values_is_not_parsed(self):
         for is_stream in False, True:

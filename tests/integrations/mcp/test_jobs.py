@@ -21,7 +21,7 @@ import unittest
 
 import pytest
 
-from tests.integrations.mcp.gateway import Gateway, Raw
+from tests.integrations.mcp.gateway import Gateway, Raw, responded
 from tests.integrations.mcp.peers import HERE, Server, is_alive, text_of
 from tests.support import harness
 from tests.support.harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once
@@ -242,6 +242,31 @@ class Jobs(WithServer):
         for each in waiting[1:]:
             each.close()
         self.assertEqual(Raw.finish(waiting[0]).status, 202)
+
+    def test_G8_large_results_get_only_a_share_of_the_loop_and_do_not_delay_a_revocation(self):
+        """Each of an AI agent's 16 servers returns a large result while the gateway is frozen."""
+        gateway = self.start("results", has_bystander=False)
+        agent, other, flood = Agent(gateway), Agent(gateway), []
+        server = other.call("pid")
+        for tag in range(16):
+            raw = Raw(gateway, agent.token).initialize()
+            message = raw.message("tools/call", name="wait", arguments={"tag": tag, "values": 100_000})
+            flood.append(self.enterContext(contextlib.closing(raw.begin(message))))
+        eventually("the tools run", lambda: len(list(self.directory.glob("*.running"))) == len(flood))
+        gateway.process.send_signal(signal.SIGSTOP)
+        try:
+            for tag in range(16):
+                (self.directory / f"{tag}.done").touch()
+            time.sleep(0.5)  # Allows the servers to fill their pipes.
+        finally:
+            gateway.process.send_signal(signal.SIGCONT)
+        self.assertTrue(responded(flood, WAIT_TIMEOUT_S))
+        self.assertEqual(other.call("pid"), server)
+        stop_access("revoke", other.task)
+        waiting = set(flood) - set(responded(flood))
+        self.assertTrue(waiting, "the other AI agent's call and revocation have waited for all results")
+        self.assertEqual(len(Raw.finish(responded(waiting, WAIT_TIMEOUT_S)[0]).result["a"]), 100_000)
+        stop_access("revoke", agent.task)
 
     def test_G8_a_result_with_too_many_values_is_not_parsed(self):
         agent = Agent(self.start("values"))
