@@ -1,6 +1,5 @@
 #include "base/suggest.h"
 
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 

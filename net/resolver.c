@@ -3,7 +3,6 @@
 #include "net/resolver.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <libgen.h>
 #include <netdb.h>
 #include <stdio.h>

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/arrays.h"
 #include "base/check.h"
 #include "base/text.h"
 #include "client/cli/lists.h"

@@ -4,7 +4,6 @@
 
 #include <jansson.h>
 
-#include "client/cli/cli.h"
 #include "client/rpc.h"
 
 /* Returns `remaining` as JSON, which the caller releases. NULL stands for a failed query, and yields a list that is not

@@ -1,7 +1,4 @@
 /* An enforcement point's Prometheus metrics. See point.h. */
-#include <stdio.h>
-#include <stdlib.h>
-
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/lib/guard/ending_times.h"

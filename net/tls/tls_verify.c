@@ -11,8 +11,6 @@
 #include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
-#include <arpa/inet.h>
-
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 

@@ -1,6 +1,5 @@
 /* lapse.v1.Cluster: the cluster's status, roles and leadership. */
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/check.h"
 #include "net/host_port.h"

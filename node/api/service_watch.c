@@ -9,7 +9,6 @@
 #include "node/api/services.h"
 #include "node/edge/event_filter.h"
 #include "node/edge/subscription.h"
-#include "proto/api/convert.h"
 #include "proto/command/filter.h"
 
 #define PROGRESS_MS_DEFAULT 5000

@@ -1,7 +1,6 @@
 /* Explains why access is or was refused, for `lapse why`. */
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "node/calls/denials.h"
 #include "node/handlers/handlers_internal.h"
 

@@ -4,7 +4,6 @@
 #include "base/wire.h"
 #include "node/handlers/handlers_internal.h"
 #include "node/leases/lease_node.h"
-#include "proto/api/convert.h"
 #include "proto/grant/lock.h"
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "store/point_locks.h"

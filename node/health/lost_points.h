@@ -7,7 +7,6 @@
 #ifndef LAPSE_NODE_HEALTH_LOST_POINTS_H
 #define LAPSE_NODE_HEALTH_LOST_POINTS_H
 
-#include "store/points.h"
 #include "store/store.h"
 
 #define LOST_POINT_MS (3600 * 1000)

@@ -1,11 +1,9 @@
 #include "node/health/node_health.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/histogram.h"
 #include "base/minmax.h"
 #include "node/audit/audit_feed.h"
 #include "node/health/certificate_monitor.h"

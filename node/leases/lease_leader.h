@@ -11,8 +11,6 @@
 #ifndef LAPSE_NODE_LEASES_LEASE_LEADER_H
 #define LAPSE_NODE_LEASES_LEASE_LEADER_H
 
-#include "node/leases/lease.h"
-#include "node/leases/lease_node.h"
 #include "store/store.h"
 
 struct lease_leader;

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "base/clock.h"
 #include "node/shared/side_file.h"
 

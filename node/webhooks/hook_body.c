@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <openssl/hmac.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <time.h>
 
 #include "base/base64.h"

@@ -19,7 +19,6 @@
 
 #include <openssl/evp.h>
 
-#include "base/bytes.h"
 #include "base/limits.h"
 #include "node/config/config.h"
 #include "proto/command/event_types.h"

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "base/arrays.h"
-#include "proto/api/codec.h"
 #include "proto/command/event.h"
 
 /* --- IDs, bindings and filters ------------------------------------------------------------------------------------ */

@@ -7,7 +7,6 @@
 #include <utf8proc.h>
 
 #include "base/check.h"
-#include "proto/grant/identifiers.h"
 #include "base/text.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"

@@ -4,7 +4,6 @@
 
 #include "base/check.h"
 #include "proto/model.h"
-#include "proto/policy/policy_internal.h"
 
 /* A decoded policy and its memory. The arena holds its lists and a copy of the encoded bytes, into which its slices
  * point. */

@@ -1,6 +1,5 @@
 /* Creates, opens and closes a node's log. Repairs are made here, after recovery has verified everything. */
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"

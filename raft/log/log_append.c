@@ -8,8 +8,6 @@
 #include "base/clock.h"
 #include "raft/log/log_internal.h"
 
-#include <stdlib.h>
-
 struct histogram log_sync_times;
 
 void segments_push(struct log *log, uint64_t first)

@@ -9,8 +9,6 @@
  * the durable entries. If a machine crash loses it, only the durable watermark applies. An unsynced watermark carries
  * the sequence number of its durable watermark, so lowering the durable watermark before a truncation invalidates all
  * older unsynced watermarks. */
-#include <stdlib.h>
-
 #include "base/check.h"
 #include "raft/log/log_internal.h"
 

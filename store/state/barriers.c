@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/grant/hash.h"
 
 /* A barrier's ID serves as its own hash, because IDs are revisions, which are dense and cannot be chosen by a
  * caller. */

@@ -4,12 +4,9 @@
 #ifndef LAPSE_CLIENT_AGENT_HTTP_EXT_AUTHZ_H
 #define LAPSE_CLIENT_AGENT_HTTP_EXT_AUTHZ_H
 
-#include <uv.h>
-
 #include "client/agent/http/decide.h"
 #include "client/agent/config/callers.h"
 #include "client/agent/config/proxy.h"
-#include "base/worker_pool.h"
 
 struct enforcement_point;
 struct ext_authz;

@@ -13,7 +13,6 @@
 
 #include "client/agent/http/decide.h"
 #include "client/agent/config/config.h"
-#include "base/worker_pool.h"
 
 struct agent_http;
 struct enforcement_point;

@@ -6,9 +6,7 @@
 #ifndef LAPSE_CLIENT_AGENT_SESSIONS_LOCAL_H
 #define LAPSE_CLIENT_AGENT_SESSIONS_LOCAL_H
 
-#include "client/agent/http/decide.h"
 #include "client/agent/config/config.h"
-#include "base/worker_pool.h"
 
 /* Time that the guard waits for a session's termination if the lease is at least 3 s. With a shorter lease, it waits
  * for five sixths of the lease. The agent reports a failed termination earlier, with its reason: after 1,700 ms or

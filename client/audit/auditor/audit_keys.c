@@ -1,7 +1,6 @@
 #include "client/audit/auditor/audit_keys.h"
 
 #include <dirent.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>

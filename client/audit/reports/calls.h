@@ -6,7 +6,6 @@
 
 #include <jansson.h>
 #include <stdbool.h>
-#include <stdint.h>
 
 /* Returns the static string "ended" or "cancellation requested", or "" if the session is not a tool call or is still
  * open. */

@@ -6,7 +6,6 @@
 #define LAPSE_CLIENT_AUDIT_REPORTS_HTML_PAGE_H
 
 #include <stdbool.h>
-#include <stdint.h>
 #include <stdio.h>
 
 #include "base/html.h"

@@ -1,6 +1,5 @@
 /* lapse account: manages the mapping from accounts at issuers to people. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/bom.h"

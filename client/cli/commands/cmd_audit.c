@@ -1,6 +1,5 @@
 /* lapse audit query, export, verify, head and keys. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -10,7 +10,6 @@
 #include "client/cli/offers.h"
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
-#include "net/tls/tls.h"
 #include "proto/grant/grant.h"
 
 #define WAIT_POLL_MS 250

@@ -14,7 +14,6 @@
 #include "client/cli/outcome.h"
 #include "client/cli/side_effects.h"
 #include "client/cli/supervision.h"
-#include "client/lib/api.h"
 #include "client/lib/text/value.h"
 #include "proto/grant/grant.h"
 

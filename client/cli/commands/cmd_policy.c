@@ -3,7 +3,6 @@
 #include "client/cli/command.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "client/cli/deny_review.h"

@@ -1,6 +1,4 @@
 /* lapse profile: manages named connection settings. */
-#include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 

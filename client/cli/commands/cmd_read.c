@@ -1,7 +1,6 @@
 /* Commands that query grants: get, list and check. */
 #include <errno.h>
 #include <openssl/crypto.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"

@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/clock.h"
 #include "base/duration.h"
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"

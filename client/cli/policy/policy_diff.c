@@ -1,7 +1,5 @@
 #include "client/cli/policy/policy_diff.h"
 
-#include <stdlib.h>
-
 /* Maximum size, in bytes, of the lines of one key. */
 #define LINES_MAX (64u * 1024)
 

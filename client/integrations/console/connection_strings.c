@@ -3,7 +3,6 @@
  * PowerShell interprets between double quotes. */
 #include "client/integrations/console/connection_strings.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/limits.h"

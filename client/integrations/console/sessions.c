@@ -1,7 +1,6 @@
 #include "client/integrations/console/sessions.h"
 
 #include <dirent.h>
-#include <fcntl.h>
 #include <openssl/crypto.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -2,7 +2,6 @@
  *
  * An entry in a list gives no access. Each call is checked individually, whether or not its tool was listed. */
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/check.h"
 #include "client/integrations/mcp/access_internal.h"

@@ -8,7 +8,6 @@
 
 #include "client/integrations/mcp/config.h"
 #include "client/integrations/mcp/core.h"
-#include "net/tls/tls.h"
 
 struct http_listener;
 

@@ -14,7 +14,6 @@
 #define LAPSE_CLIENT_INTEGRATIONS_PROBE_ROUND_H
 
 #include "client/integrations/probe/target.h"
-#include "client/rpc.h"
 
 enum round_end { ROUND_REVOCATION, ROUND_DEADLINE };
 

@@ -1,6 +1,5 @@
 #include "client/integrations/proxy/login_probe.h"
 
-#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "base/check.h"

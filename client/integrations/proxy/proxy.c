@@ -1,7 +1,6 @@
 #include "client/integrations/proxy/proxy.h"
 
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>

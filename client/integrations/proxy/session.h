@@ -17,7 +17,6 @@
 #include "base/fair_queue.h"
 #include "client/limits.h"
 #include "client/point/point.h"
-#include "base/worker_pool.h"
 #include "client/integrations/proxy/backend_file.h"
 #include "client/integrations/proxy/config.h"
 #include "client/integrations/proxy/login_probe.h"

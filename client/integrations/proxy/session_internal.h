@@ -13,8 +13,6 @@
 
 #include "base/sha256.h"
 #include "client/limits.h"
-#include "client/integrations/proxy/pg_trace.h"
-#include "client/integrations/proxy/server.h"
 #include "client/integrations/proxy/session.h"
 #include "client/integrations/proxy/shared_role.h"
 #include "proto/grant/grant.h"

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/clock.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "client/integrations/proxy/session_internal.h"

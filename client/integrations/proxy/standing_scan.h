@@ -6,7 +6,6 @@
 #include <jansson.h>
 
 #include "client/integrations/proxy/standing_scanner.h"
-#include "client/rpc.h"
 
 struct scanner_scan {
     const struct standing_target *target;

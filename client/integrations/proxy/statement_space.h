@@ -17,7 +17,6 @@
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_STATEMENT_SPACE_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_STATEMENT_SPACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct statement_space;

@@ -1,7 +1,6 @@
 #include "node/identity/login/token.h"
 
 #include <cjose/cjose.h>
-#include <openssl/ec.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
