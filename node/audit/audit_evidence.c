@@ -129,7 +129,7 @@ static lapse_result search_segment(struct finding *finding, struct audit_segment
         sqlite_bind_number(rows, 1, search->link);
     if (search->before != 0)
         sqlite_bind_number(rows, 2, search->before);
-    while (lapse_is_ok(result) && !*enough && sqlite_step(&segment->file, rows)) {
+    while (lapse_is_ok(result) && !*enough && sqlite_step(rows)) {
         struct audit_record record;
         const uint64_t revision = sqlite_column_number(rows, 0);
         if (search->reads_event && audit_is_stored(finding->tracker, revision))

@@ -40,7 +40,7 @@ static lapse_result sift_segment(struct audit_in_force *in_force, struct audit_s
         if (candidate->has_ended)
             continue;
         sqlite_bind_blob(end, 1, slice_of(candidate->grant, sizeof candidate->grant));
-        candidate->has_ended = sqlite_step(&segment->file, end);
+        candidate->has_ended = sqlite_step(end);
         result = sqlite_rewind(&segment->file, end, error);
         if (!lapse_is_ok(result))
             break;

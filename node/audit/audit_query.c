@@ -245,7 +245,7 @@ static lapse_result read_slice(struct audit_db *db, struct page *page, const str
         is_indexed(job) || job->filter.resource.len > 0 || event_types_count(select_types(job, is_before)) > 0;
     struct revision_range rest = *slice;
     uint64_t *next = job->descending ? &rest.last : &rest.first;
-    while (lapse_is_ok(result) && !page->full && sqlite_step(&segment->file, rows)) {
+    while (lapse_is_ok(result) && !page->full && sqlite_step(rows)) {
         result = take_row(db, page, rows, is_before);
         if (lapse_is_ok(result) &&
             (page->at < rest.first || page->at > rest.last || (!is_filtered && page->at != *next)))

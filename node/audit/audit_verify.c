@@ -66,8 +66,8 @@ static lapse_result verify_records(struct audit_db *db, struct audit_verify_prog
     for (; verify->next <= last; verify->next++) {
         struct audit_record record;
         struct audit_fields fields;
-        result = sqlite_step(file, rows) ? audit_row_read(rows, &record, &fields, error)
-                                         : audit_fail_missing(db, verify->next, error);
+        result = sqlite_step(rows) ? audit_row_read(rows, &record, &fields, error)
+                                   : audit_fail_missing(db, verify->next, error);
         if (lapse_is_ok(result))
             result = record.revision == verify->next ? audit_check_link(db, &before, &record, error)
                                                      : audit_fail_missing(db, verify->next, error);

@@ -15,9 +15,6 @@
 /* Timeout of a call without a deadline. No call gets more than LIMIT_CALL_MS. */
 #define CALL_TIMEOUT_MS_DEFAULT 5000
 
-struct subscription;
-struct point_stream;
-
 /* The two paths on which a point's writes reach the log (node/api/point_writes.c). */
 enum point_path {
     POINT_PATH_DIRECT,  /* The write is a command of its own, which is proposed at once. */

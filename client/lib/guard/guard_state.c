@@ -21,7 +21,6 @@ void guard_state_connected(struct guard_state *state)
 {
     CHECK(!state->fenced);
     guard_state_disconnected(state);
-    state->connected = true;
 }
 
 bool guard_state_registered(struct guard_state *state, uint64_t admitted_revision, uint64_t registration_revision)
@@ -33,7 +32,6 @@ bool guard_state_registered(struct guard_state *state, uint64_t admitted_revisio
 
 void guard_state_disconnected(struct guard_state *state)
 {
-    state->connected = false;
     state->resyncing = false;
     memset(state->pings, 0, sizeof state->pings);
 }

@@ -46,7 +46,6 @@ enum guard_history {
 
 /* Any module may read this struct, but only guard_state.c writes it. */
 struct guard_state {
-    bool connected; /* A node has accepted the registration on the current stream. */
     bool complete;  /* The cache contains a complete snapshot and all later events up to `revision`. */
     bool resyncing; /* The cache is complete, and the snapshot that will replace it is being received. */
     bool fenced;

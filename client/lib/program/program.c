@@ -138,8 +138,6 @@ bool program_has_exited(pid_t pid, int *exit_code)
     return ended;
 }
 
-static void signal_descendants(pid_t pid, int signal);
-
 static void signal_descendants(pid_t pid, int signal)
 {
     char path[PATH_SIZE];

@@ -43,7 +43,7 @@ static lapse_result read_about(struct audit_catalog *catalog, bool *found, struc
         &catalog->file, "SELECT segment_records, oldest, before FROM about WHERE segment_records > 0", error);
     if (row == NULL)
         return lapse_failed(error->code);
-    *found = sqlite_step(&catalog->file, row);
+    *found = sqlite_step(row);
     bool sound = !*found || sqlite_column_head(row, 2, &catalog->before);
     if (*found) {
         catalog->segment_records = sqlite_column_number(row, 0);
@@ -127,7 +127,7 @@ static lapse_result read_segment(struct audit_catalog *catalog, struct sqlite3_s
                                  struct audit_catalog_segment *segment, struct lapse_error *error)
 {
     struct audit_catalog_segment read;
-    bool found = sqlite_step(&catalog->file, row);
+    bool found = sqlite_step(row);
     bool sound = !found || sqlite_column_head(row, 3, &read.head);
     if (found) {
         read.first = sqlite_column_number(row, 0);
@@ -244,7 +244,7 @@ lapse_result audit_catalog_gaps(struct audit_catalog *catalog, struct audit_gap 
     bool sound = true;
     if (row == NULL)
         return lapse_failed(error->code);
-    while (sound && sqlite_step(&catalog->file, row)) {
+    while (sound && sqlite_step(row)) {
         struct audit_gap gap = {.first = sqlite_column_number(row, 0), .last = sqlite_column_number(row, 1)};
         sound = found < LIMIT_AUDIT_GAPS && sqlite_column_head(row, 2, &gap.head) && gap.first >= 1 &&
                 gap.first <= gap.last && (found == 0 || gap.first > gaps[found - 1].last);
@@ -296,7 +296,7 @@ lapse_result audit_catalog_lost(struct audit_catalog *catalog, struct revision_r
     struct sqlite3_stmt *row = sqlite_prepare(&catalog->file, "SELECT first, last FROM lost ORDER BY first", error);
     if (row == NULL)
         return lapse_failed(error->code);
-    while (is_sound && sqlite_step(&catalog->file, row)) {
+    while (is_sound && sqlite_step(row)) {
         const struct revision_range range = {sqlite_column_number(row, 0), sqlite_column_number(row, 1)};
         is_sound = *n < LIMIT_AUDIT_GAPS && range.first > (*n == 0 ? 0 : ranges[*n - 1].last) &&
                    range.first <= range.last && range.last < INT64_MAX;
@@ -359,7 +359,7 @@ lapse_result audit_catalog_keys(struct audit_catalog *catalog, struct audit_cata
     uint32_t found = 0;
     if (row == NULL)
         return lapse_failed(error->code);
-    while (found < LIMIT_AUDIT_KEYS && sqlite_step(&catalog->file, row)) {
+    while (found < LIMIT_AUDIT_KEYS && sqlite_step(row)) {
         struct slice key = sqlite_column_slice(row, 1);
         if (key.len != AUDIT_KEY_BYTES)
             continue;

@@ -208,9 +208,7 @@ static void read_bulk_revocation(struct slice bytes, struct audit_end *end)
     struct wire_reader wire = wire_reader(bytes);
     struct wire_field field;
     while (wire_next(&wire, &field)) {
-        if (field.number == FIELD_BULK_REVOCATION_ID)
-            end->bulk_revocation = field.value;
-        else if (field.number == FIELD_BULK_REVOCATION_BY)
+        if (field.number == FIELD_BULK_REVOCATION_BY)
             end->bulk_revocation_by = field.bytes;
         else if (field.number == FIELD_BULK_REVOCATION_REASON)
             end->bulk_revocation_reason = field.bytes;

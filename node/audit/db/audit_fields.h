@@ -46,7 +46,6 @@ struct audit_end {
      * needed. */
     uint64_t barrier;
     /* Fields of the event's bulk revocation. */
-    uint64_t bulk_revocation;
     struct slice bulk_revocation_by, bulk_revocation_reason;
 };
 void audit_end_read(struct slice event, struct audit_end *end);

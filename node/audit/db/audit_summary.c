@@ -99,7 +99,7 @@ static lapse_result read_entries(struct audit_segment *segment, const char *sql,
     struct sqlite3_stmt *rows = sqlite_prepare(&segment->file, sql, error);
     if (rows == NULL)
         return lapse_failed(error->code);
-    while (sqlite_step(&segment->file, rows)) {
+    while (sqlite_step(rows)) {
         const struct audit_summary_entry entry = {read_key(rows),
                                                   segment->first + sqlite_column_number(rows, 1) * TYPE_BLOCK_RECORDS};
         if (summary->n > 0 && memcmp(&summary->entries[summary->n - 1], &entry, sizeof entry) == 0)
@@ -190,8 +190,8 @@ lapse_result audit_summary_check(struct audit_catalog *catalog, const struct aud
     for (size_t i = 0; i < summary->n && lapse_is_ok(result); i++) {
         sqlite_bind_number(row, 2, summary->entries[i].key);
         sqlite_bind_number(row, 3, summary->entries[i].first);
-        result = sqlite_step(file, row) ? sqlite_rewind(file, row, error)
-                                        : lapse_fail(error, LAPSE_DATA_LOSS, "%s: a summary is damaged", file->name);
+        result = sqlite_step(row) ? sqlite_rewind(file, row, error)
+                                  : lapse_fail(error, LAPSE_DATA_LOSS, "%s: a summary is damaged", file->name);
     }
     return sqlite_end_transaction(file, sqlite_end(file, row, result, error), error);
 }
@@ -241,7 +241,7 @@ static lapse_result search_key(struct search *search, struct sqlite3_stmt *row, 
     sqlite_bind_number(row, 2, key);
     sqlite_bind_number(row, 3, block_of(catalog, key, search->rest.first).first);
     sqlite_bind_number(row, 4, search->rest.last);
-    if (sqlite_step(&catalog->file, row))
+    if (sqlite_step(row))
         set_nearest(search, block_of(catalog, key, sqlite_column_number(row, 0)));
     return sqlite_rewind(&catalog->file, row, error);
 }

@@ -187,7 +187,7 @@ lapse_result sqlite_check_integrity(struct sqlite_file *file, const char *table,
     struct sqlite3_stmt *row = sqlite_prepare(file, sql, error);
     if (row == NULL)
         return lapse_failed(error->code);
-    bool is_sound = sqlite_step(file, row) && slice_equal(sqlite_column_slice(row, 0), slice_str("ok"));
+    bool is_sound = sqlite_step(row) && slice_equal(sqlite_column_slice(row, 0), slice_str("ok"));
     lapse_result result = sqlite_done(file, row, error);
     return lapse_is_ok(result) && !is_sound ? lapse_fail(error, LAPSE_DATA_LOSS, "%s is damaged", file->name) : result;
 }
@@ -221,7 +221,7 @@ lapse_result sqlite_number(struct sqlite_file *file, const char *sql, int64_t *n
     struct sqlite3_stmt *statement = sqlite_prepare(file, sql, error);
     if (statement == NULL)
         return lapse_failed(error->code);
-    int64_t found = sqlite_step(file, statement) ? sqlite3_column_int64(statement, 0) : -1;
+    int64_t found = sqlite_step(statement) ? sqlite3_column_int64(statement, 0) : -1;
     lapse_result result = sqlite_done(file, statement, error);
     if (lapse_is_ok(result))
         *number = found;
@@ -237,15 +237,9 @@ struct sqlite3_stmt *sqlite_prepare(struct sqlite_file *file, const char *sql, s
     return NULL;
 }
 
-bool sqlite_step(struct sqlite_file *file, struct sqlite3_stmt *statement)
+bool sqlite_step(struct sqlite3_stmt *statement)
 {
-    file->stepped = sqlite3_step(statement);
-    return file->stepped == SQLITE_ROW;
-}
-
-bool sqlite_was_last(const struct sqlite_file *file)
-{
-    return file->stepped == SQLITE_DONE;
+    return sqlite3_step(statement) == SQLITE_ROW;
 }
 
 lapse_result sqlite_rewind(struct sqlite_file *file, struct sqlite3_stmt *statement, struct lapse_error *error)

@@ -25,7 +25,6 @@ struct sqlite_limit {
 struct sqlite_file {
     struct sqlite3 *sqlite; /* NULL if closed. */
     char name[48];          /* The file's name, for messages. */
-    int stepped;            /* Result of the last sqlite_step(). */
 };
 
 enum sqlite_use {
@@ -70,9 +69,7 @@ lapse_result sqlite_failed(const struct sqlite_file *file, struct lapse_error *e
  * steps. */
 struct sqlite3_stmt *sqlite_prepare(struct sqlite_file *file, const char *sql, struct lapse_error *error);
 /* Returns true if there is a row. */
-bool sqlite_step(struct sqlite_file *file, struct sqlite3_stmt *statement);
-/* Returns whether a step without a row reached the end, as opposed to failing. */
-bool sqlite_was_last(const struct sqlite_file *file);
+bool sqlite_step(struct sqlite3_stmt *statement);
 lapse_result sqlite_done(struct sqlite_file *file, struct sqlite3_stmt *statement,
                          struct lapse_error *error) LAPSE_MUST_USE;
 /* Like sqlite_done(), but keeps `result`, the outcome of processing the rows, if that is already an error. The
