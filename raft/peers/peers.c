@@ -548,16 +548,6 @@ uint64_t peers_dropped(const struct peers *peers, uint64_t id)
     return peer == NULL ? 0 : peer->dropped;
 }
 
-void peers_set_cluster(struct peers *peers, const char *cluster)
-{
-    struct peer_link *link;
-    CHECK(slice_to_cstr(slice_str(cluster), peers->cluster, sizeof peers->cluster));
-    LIST_FOREACH (link, &peers->links, entry)
-        if (link->up && link->cluster[0] != '\0' && strcmp(link->cluster, cluster) != 0)
-            peers_link_end(link, LAPSE_FAILED_PRECONDITION,
-                           "the peer belongs to another cluster than the one that this node joined");
-}
-
 void peers_set_identity(struct peers *peers, struct tls_identity *identity)
 {
     struct tls_identity *old = peers->identity;

@@ -125,8 +125,6 @@ struct peer_last_hello {
 bool peers_last_hello(const struct peers *peers, uint64_t id, struct peer_last_hello *hello);
 /* Returns the number of frames to `id` that were dropped since peers_set, or 0 for an unknown peer. */
 uint64_t peers_dropped(const struct peers *peers, uint64_t id);
-/* Sets the cluster ID of a joining node, and closes the links to nodes of other clusters. */
-void peers_set_cluster(struct peers *peers, const char *cluster);
 /* Applies a reloaded identity, and closes the links whose peer is not valid under it. If this node's certificate was
  * renewed, the other links are replaced, so that every peer sees the new certificate and no link closes when the old
  * one expires. */

@@ -461,18 +461,15 @@ Test(peers, another_cluster_is_rejected_with_the_reason)
     expect_eq(nodes[1].ups + nodes[2].ups, 0);
 }
 
-Test(peers, a_new_node_without_a_cluster_is_accepted_until_it_has_another_cluster_id)
+Test(peers, a_new_node_without_a_cluster_is_accepted)
 {
     start_node(1, "lab-1");
     start_node(2, "");
     introduce_peer(1, 2);
     RUN_UNTIL(is_linked(1, 2) && is_linked(2, 1));
-    peers_set_cluster(nodes[2].peers, "lab-1");
     for (int i = 0; i < 10; i++)
         (void)uv_run(&loop, UV_RUN_NOWAIT);
     expect(is_linked(1, 2) && is_linked(2, 1));
-    peers_set_cluster(nodes[2].peers, "lab-9");
-    RUN_UNTIL(nodes[1].downs >= 2 && !peers_is_up(nodes[1].peers, 2, true));
 }
 
 Test(peers, a_node_at_the_address_of_another_node_is_rejected)
