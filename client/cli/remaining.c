@@ -1,6 +1,7 @@
 #include "client/cli/remaining.h"
 
 #include "base/check.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/output.h"
 
 static json_t *describe_unknown(const char *reason)
@@ -25,12 +26,6 @@ json_t *remaining_describe(const struct lapse_remaining_access *remaining)
                      remaining->complete ? NULL : remaining->incomplete_reason);
 }
 
-static const char *get_string(const json_t *object, const char *key)
-{
-    const char *string = json_string_value(json_object_get(object, key));
-    return string != NULL ? string : "";
-}
-
 void remaining_print(FILE *out, const json_t *remaining)
 {
     static const char *const titles[] = {"GRANT", "SUBJECT", "RESOURCE", "ACTIONS", "COMMAND"};
@@ -39,16 +34,16 @@ void remaining_print(FILE *out, const json_t *remaining)
     if (json_array_size(grants) > 0) {
         struct output_table *table = output_table_new(ARRAY_LEN(titles), titles);
         json_array_foreach (grants, i, grant)
-            output_table_strings(table, get_string(grant, "grant_id"), get_string(grant, "subject"),
-                                 get_string(grant, "resource"), get_string(grant, "actions"),
-                                 get_string(grant, "command"), NULL);
+            output_table_strings(table, audit_text(grant, "grant_id"), audit_text(grant, "subject"),
+                                 audit_text(grant, "resource"), audit_text(grant, "actions"),
+                                 audit_text(grant, "command"), NULL);
         fputs("\nThese grants still allow access. To deny that access, run each command with --reason:\n", out);
         (void)output_table_print(table, out, "");
         output_table_free(table);
     }
     if (!json_is_true(json_object_get(remaining, "complete"))) {
         fputs("\nOther access may remain: ", out);
-        output_text(out, get_string(remaining, "incomplete_reason"));
+        output_text(out, audit_text(remaining, "incomplete_reason"));
         fputs(".\n", out);
     }
     fflush(out);

@@ -1,5 +1,7 @@
 #include "raft/replica/sender.h"
 
+#include "base/minmax.h"
+
 #define PIECE_BYTES (1024u * 1024)
 #define PIECE_ENTRIES 4096u
 /* Maximum size of the entries that a follower has not acknowledged, which it must hold in memory until they are
@@ -37,11 +39,6 @@ static struct sender_peer *find_or_add_peer(struct sender *sender, uint64_t id)
     return peer;
 }
 
-static uint64_t min64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t up_to,
                  uint64_t stamp)
 {
@@ -77,7 +74,7 @@ static void fill_piece(struct sender_peer *peer, struct sender_piece *piece, uin
 {
     *piece = (struct sender_piece){index, index_term, n};
     peer->heartbeat = false;
-    uint64_t sent_commit = min64(commit, index + n);
+    uint64_t sent_commit = min_u64(commit, index + n);
     if (sent_commit > peer->sent_commit)
         peer->sent_commit = sent_commit;
 }
@@ -85,11 +82,11 @@ static void fill_piece(struct sender_peer *peer, struct sender_piece *piece, uin
 static bool next_entries(struct sender_peer *peer, const struct consensus_tail *tail, uint64_t commit,
                          uint32_t bytes_max, struct sender_piece *piece)
 {
-    uint64_t last = min64(peer->want, tail_last(tail)), index = peer->next - 1;
+    uint64_t last = min_u64(peer->want, tail_last(tail)), index = peer->next - 1;
     /* The entries before `first` were not sent in this term, although the follower may not have acknowledged them. */
     uint64_t unsynced = tail_bytes(tail, peer->match < peer->first ? peer->first : peer->match + 1, index);
     if (peer->rejections >= SEARCH_REJECTIONS)
-        last = min64(last, peer->first);
+        last = min_u64(last, peer->first);
     if (peer->next > last || bytes_max == 0 || unsynced >= UNSYNCED_BYTES_MAX)
         return false;
     uint64_t term = tail_term(tail, index);
@@ -100,7 +97,7 @@ static bool next_entries(struct sender_peer *peer, const struct consensus_tail *
     uint32_t n = 0;
     bool must_load = tail_is_unloaded(tail, peer->next);
     /* A disk read waits for the log's syncs, so it fetches a large piece even for a slow link. */
-    uint64_t limit = must_load ? PIECE_BYTES : min64(bytes_max, PIECE_BYTES);
+    uint64_t limit = must_load ? PIECE_BYTES : min_u64(bytes_max, PIECE_BYTES);
     while (peer->next + n <= last && n < PIECE_ENTRIES &&
            (must_load ? peer->next + n <= tail->unloaded : !tail_is_unloaded(tail, peer->next + n)) &&
            (n == 0 || tail_bytes(tail, peer->next, peer->next + n) <= limit))
@@ -177,7 +174,7 @@ bool sender_announce(struct sender *sender, const struct consensus_tail *tail, u
     /* A follower that accepts its entries may apply a committed entry while it is still syncing it. */
     const uint64_t index = !peer->is_catching_up && peer->next > match ? peer->next - 1 : match;
     const uint64_t term = tail_term(tail, index);
-    if (term == 0 || min64(commit, index) <= peer->sent_commit)
+    if (term == 0 || min_u64(commit, index) <= peer->sent_commit)
         return false;
     bool is_heartbeat_due = peer->heartbeat;
     fill_piece(peer, piece, index, term, 0, commit);

@@ -1,6 +1,7 @@
 /* Parses the keys of a [map NAME] section. */
 #include "client/agent/limits.h"
 #include "client/agent/map/map.h"
+#include "client/agent/map/request_attributes.h"
 
 #include "base/check.h"
 #include "proto/grant/grant.h"
@@ -12,16 +13,7 @@ static bool parse_method(struct slice text, bool any, char out[LIMIT_ACTION + 1]
         memcpy(out, "*", 2);
         return true;
     }
-    if (text.len == 0 || text.len > LIMIT_ACTION)
-        return false;
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.data[i];
-        if ((c < 'A' || c > 'Z') && c != '-')
-            return false;
-        out[i] = (char)(c == '-' ? c : c | 0x20);
-    }
-    out[text.len] = '\0';
-    return true;
+    return text.len > 0 && agent_method_parse(text, out, LIMIT_ACTION + 1);
 }
 
 static lapse_result set_path(const struct setting *setting, const char *value, void *config, struct lapse_error *error)

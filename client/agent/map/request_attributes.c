@@ -4,8 +4,7 @@
 
 #include "proto/grant/network.h"
 
-/* Accepts only upper-case methods. Methods are case-sensitive, but not every application treats them so. */
-static bool parse_method(struct slice method, char *out, size_t size)
+bool agent_method_parse(struct slice method, char *out, size_t size)
 {
     if (method.len >= size)
         return false;
@@ -97,7 +96,7 @@ const char *request_attributes_parse(const struct agent_request *request, struct
     const char *fault = agent_target_parse(request->target, &attributes->target);
     if (fault != NULL)
         return fault;
-    if (!parse_method(request->method, attributes->method, sizeof attributes->method))
+    if (!agent_method_parse(request->method, attributes->method, sizeof attributes->method))
         return "invalid HTTP method: use at most 32 upper-case letters and dashes";
     if (!parse_host(request->host, attributes->host, sizeof attributes->host))
         return "invalid host: expected exactly one host name or address";

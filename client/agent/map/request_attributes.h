@@ -9,6 +9,10 @@
  * `request`. The target is required. Other attributes stay empty if the proxy did not supply them. */
 const char *request_attributes_parse(const struct agent_request *request, struct request_attributes *attributes);
 
+/* Converts "GET" to "get" in `out`. Accepts only upper-case methods. Methods are case-sensitive, but not every
+ * application treats them so. */
+bool agent_method_parse(struct slice method, char *out, size_t size);
+
 /* Parses a percent-encoded PEM certificate. Stores the SHA-256 of its DER form (also in hex), and its SPIFFE ID if that
  * is its only URI SAN ("" otherwise). Returns false if it is not a certificate. The proxy is responsible for verifying
  * it. */

@@ -16,16 +16,6 @@ static bool has_value(const json_t *object, const char *path, const char *value)
     return strcmp(audit_text(object, path), value) == 0;
 }
 
-static bool overlaps_scope(const char *scope, const char *resource)
-{
-    for (size_t len; *scope != '\0'; scope += len + (scope[len] == ' ')) {
-        len = strcspn(scope, " ");
-        if (resource_overlaps(slice_of(scope, len), slice_str(resource)))
-            return true;
-    }
-    return false;
-}
-
 bool exposure_concerns(const json_t *exposure, const struct exposed_access *access)
 {
     size_t i;
@@ -40,7 +30,7 @@ bool exposure_concerns(const json_t *exposure, const struct exposed_access *acce
     return (until_ms == 0 || access->started_ms <= until_ms) &&
            (access->ended_ms == 0 || audit_number(exposure, "since_ms") <= access->ended_ms + LIMIT_LEASE_MS_MAX) &&
            (has_value(exposure, "session.subject", "") || has_value(exposure, "session.subject", access->subject)) &&
-           overlaps_scope(audit_text(exposure, "scope"), access->resource);
+           scope_overlaps(slice_str(audit_text(exposure, "scope")), slice_str(access->resource));
 }
 
 bool exposure_is_attested(const json_t *exposure)
