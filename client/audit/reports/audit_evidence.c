@@ -617,7 +617,7 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
     else if (audit_member(event, "point") != NULL)
         handle_point(evidence, event);
     else if (audit_member(event, "bulk_revocation") != NULL)
-        evidence_add_bulk_revocation(evidence, event);
+        evidence_add_barrier_points(evidence, event);
     else if (audit_member(event, "policy") != NULL)
         handle_policy(evidence, event);
     else if (audit_member(event, "lock") != NULL)

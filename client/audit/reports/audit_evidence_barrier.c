@@ -50,8 +50,7 @@ static bool is_named(const struct grant_evidence *evidence, uint64_t barrier)
     return false;
 }
 
-/* Records how many points the barrier waits for. BARRIER_COMPLETED replaces this entry later. */
-static void record_points(struct grant_evidence *evidence, const json_t *event)
+void evidence_add_barrier_points(struct grant_evidence *evidence, const json_t *event)
 {
     json_t *id = audit_member(event, "barrier_id"), *points = audit_member(event, "barrier_points");
     char key[KEY_SIZE];
@@ -80,12 +79,7 @@ void evidence_add_ancestry(struct grant_evidence *evidence, const json_t *event)
     json_object_set(evidence->named, grant_id, id);
     if (strcmp(grant_id, evidence->id) == 0)
         evidence->barrier = (uint64_t)audit_value(id);
-    record_points(evidence, event);
-}
-
-void evidence_add_bulk_revocation(struct grant_evidence *evidence, const json_t *event)
-{
-    record_points(evidence, event);
+    evidence_add_barrier_points(evidence, event);
 }
 
 bool evidence_add_barrier_completion(struct grant_evidence *evidence, const json_t *event)

@@ -64,7 +64,8 @@ size_t evidence_sum_summarized(const struct grant_evidence *evidence, const char
 /* Records the parent of the event's grant, and the barriers of this grant and its ancestors. Call it for every
  * event. */
 void evidence_add_ancestry(struct grant_evidence *evidence, const json_t *event);
-void evidence_add_bulk_revocation(struct grant_evidence *evidence, const json_t *event);
+/* Records how many points the event's barrier waits for. BARRIER_COMPLETED replaces this entry later. */
+void evidence_add_barrier_points(struct grant_evidence *evidence, const json_t *event);
 void evidence_add_receipts(struct grant_evidence *evidence, const struct lapse_audit_record *record,
                            const json_t *event);
 /* Handles a BARRIER_COMPLETED event. Returns false if the barrier belongs to another grant. */
