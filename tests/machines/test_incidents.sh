@@ -137,15 +137,16 @@ ask
 until_true may
 
 say "All operators are locked out"
+# The leases from before a restore may still be valid, so the changes cannot be verified yet.
 admin <<'END'
-lapse cluster roles set user:oncall operator
-lapse cluster roles set user:operator --remove --cert pki/oncall-new.pem --key pki/oncall-new.key
+lapse cluster roles set user:oncall operator --until committed
+lapse cluster roles set user:operator --remove --until committed --cert pki/oncall-new.pem --key pki/oncall-new.key
 END
 ! admin <<<'./run.sh restore survivor' || die "a running cluster was restored because its status was denied"
 runbook $incidents "All operators are locked out" | admin
 runbook $plan "Restore the cluster" 3 | admin
 resolve_exposures
-admin <<<'lapse cluster roles set user:operator operator approver'
+admin <<<'lapse cluster roles set user:operator operator approver --until committed'
 ask
 until_true may
 
