@@ -206,7 +206,7 @@ restore_cluster() {
   runbook $page "Resolve the exposures" | sed "s/ 4711 / $id /" | in_plan
   in_plan <<<'lapse cluster status --voters 5; lapse locks | grep subject:user:dev1' || die "the offboarding was lost"
   on_machine lapse4 <<<'ls /var/lib/lapse/.before-restore-*/audit' || die "the old data is gone"
-  in_plan <<<'lapse unlock subject:user:dev1; lapse cluster roles set user:dev1 requester'
+  in_plan <<<'lapse unlock subject:user:dev1; lapse cluster roles set user:dev1 requester prober --yes --until committed'
   agents_allow_dev1 "${checking[@]}"
 }
 
