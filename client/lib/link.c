@@ -18,10 +18,6 @@
 /* The handshake timeout doubles after each timeout, so that a client of overloaded nodes keeps its turn. */
 #define HANDSHAKE_TIMEOUT_MS 5000u
 #define HANDSHAKE_DOUBLINGS_MAX 2
-/* The retry budget limits hedges, and handshakes after which the node has closed the connection without serving it. It
- * allows a burst of BUDGET_HANDSHAKES, and then one per BUDGET_BACKOFFS times the maximum backoff. */
-#define BUDGET_HANDSHAKES 6
-#define BUDGET_BACKOFFS 4
 /* Number of SYNs that a hedge sends within the connect timeout. */
 #define HEDGE_SYNS 10
 /* Time for which a closed connection waits for its node. It is short, because the node may be unresponsive, and

@@ -7,6 +7,11 @@
 
 #include "client/lib/link.h"
 
+/* The retry budget limits hedges, and handshakes after which the node has closed the connection without serving it. It
+ * allows a burst of BUDGET_HANDSHAKES, and then one per BUDGET_BACKOFFS times the maximum backoff. */
+#define BUDGET_HANDSHAKES 6
+#define BUDGET_BACKOFFS 4
+
 struct link_endpoint {
     char text[LINK_ENDPOINT_SIZE];
     char host[LINK_ENDPOINT_SIZE];

@@ -4,6 +4,7 @@
 
 #include "base/minmax.h"
 #include "client/lib/guard/guard_internal.h"
+#include "client/lib/link_internal.h"
 #include "tests/sim/system/catch_up.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/envelope.h"
@@ -29,12 +30,16 @@
 
 /* The time after its start, or after its return into the envelope, by which an enforcement point must hold a lease. */
 #define RECOVERY_US (20 * SECOND)
+/* The time after an outage during which a point's retry budget may still be exhausted. */
+#define BUDGET_RECOVERY_US (30 * SECOND)
 
 static struct lapse_client *requesters[REQUESTERS];
 static int64_t batch_deadline_ms;
 static int64_t scheduled_start_ms; /* 0 if no grant is scheduled. */
 /* When each enforcement point was last outside the envelope, or 0 if it has had a full lease since. */
 static int64_t envelope_exceeded_us[POINTS_MAX];
+/* When each enforcement point was last outside the envelope, or 0 if it never was. */
+static int64_t last_outage_us[POINTS_MAX];
 /* When each enforcement point lost the node that was sending its snapshot, or 0. */
 static int64_t snapshot_lost_us[POINTS_MAX];
 
@@ -335,13 +340,25 @@ static int64_t get_recovery_us(const struct instance *instance)
     return RECOVERY_US + (world.n_faults > 0 ? instance->point->lease_ms * MILLISECOND : 0);
 }
 
+/* Like link_budget_wait_ms, but with the clock of the instance's host. */
+static bool is_retry_budget_exhausted(const struct instance *instance)
+{
+    const struct client_link *link = instance->guard->client->link;
+    const int64_t now_ms = host_clock_us(instance->process->host) / MILLISECOND;
+    return link != NULL &&
+           link->budget_full_ms - now_ms > (int64_t)(BUDGET_HANDSHAKES - 1) * BUDGET_BACKOFFS * link->backoff_max_ms;
+}
+
 static bool is_excused(const struct instance *instance)
 {
     int64_t *exceeded_us = &envelope_exceeded_us[instance->point - world.points];
+    int64_t *outage_us = &last_outage_us[instance->point - world.points];
     if (envelope_is_exceeded(instance))
-        *exceeded_us = sim_now_us();
+        *exceeded_us = *outage_us = sim_now_us();
     if (!instance_has_guard(instance) || instance->is_stopping)
         return true;
+    if (*outage_us != 0 && sim_now_us() - *outage_us < BUDGET_RECOVERY_US && is_retry_budget_exhausted(instance))
+        *exceeded_us = sim_now_us();
     if (*exceeded_us != 0 && has_full_lease_since(instance, *exceeded_us))
         *exceeded_us = 0;
     return *exceeded_us != 0 && sim_now_us() - *exceeded_us < get_recovery_us(instance);
