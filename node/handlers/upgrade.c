@@ -42,22 +42,14 @@ static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
     return result;
 }
 
-static bool is_point_skipped(const struct core_call *call, struct slice id)
-{
-    struct slice rest = call->state.upgrade.skip_points, one;
-    while (scope_next(&rest, &one))
-        if (slice_equal(one, id))
-            return true;
-    return false;
-}
-
 static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
 {
     struct point point;
     lapse_result result = lapse_ok();
     uint32_t n = 0;
     for (uint32_t i = 0; lapse_is_ok(result) && store_point_at(core_call_store(call), i, &point); i++) {
-        if (point.level >= call->state.upgrade.level || point.fenced || is_point_skipped(call, point.id))
+        if (point.level >= call->state.upgrade.level || point.fenced ||
+            scope_contains(call->state.upgrade.skip_points, point.id))
             continue;
         if (n++ < LIMIT_PAGE)
             result = PROTO_ENCODE_ITEM(&call->response, point, API_FIELD_UPGRADE_RESPONSE_POINTS, &point);

@@ -62,20 +62,12 @@ void exposure_put_summary(struct wire_writer *out, uint32_t number, const struct
     exposure_put(out, number, &summary);
 }
 
-static bool scope_has_pattern(struct slice scope, struct slice wanted)
-{
-    for (struct slice pattern; scope_next(&scope, &pattern);)
-        if (slice_equal(pattern, wanted))
-            return true;
-    return false;
-}
-
 lapse_result locations_validate(struct slice locations, struct slice scope, struct lapse_error *error)
 {
     struct slice pattern, name;
     lapse_result result = length_validate(locations, LIMIT_LOCATIONS, "locations", error);
     while (lapse_is_ok(result) && location_next(&locations, &pattern, &name)) {
-        if (name.len == 0 || !scope_has_pattern(scope, pattern))
+        if (name.len == 0 || !scope_contains(scope, pattern))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                               "locations: each line must consist of one of the scope's patterns, a space and a name");
         result = printable_validate(name, LIMIT_LOCATION_NAME, "location", error);

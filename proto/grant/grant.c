@@ -152,6 +152,14 @@ bool scope_next(struct slice *scope, struct slice *pattern)
     return true;
 }
 
+bool scope_contains(struct slice scope, struct slice wanted)
+{
+    for (struct slice word; scope_next(&scope, &word);)
+        if (slice_equal(word, wanted))
+            return true;
+    return false;
+}
+
 uint32_t grant_approvals_needed(const struct grant *grant)
 {
     uint32_t n = 0;

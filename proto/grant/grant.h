@@ -219,6 +219,8 @@ bool resource_overlaps(struct slice a, struct slice b);
 bool scope_overlaps(struct slice scope, struct slice resource);
 /* Removes the first pattern from `scope` and stores it in `pattern`. Returns false if the scope is empty. */
 bool scope_next(struct slice *scope, struct slice *pattern);
+/* Returns true if a scope, or any other list that is separated by spaces, has an element that equals `wanted`. */
+bool scope_contains(struct slice scope, struct slice wanted);
 
 /* Validates a principal. Each kind of identifier has one validation function, which all callers use. */
 lapse_result principal_validate(struct slice principal, const char *field, struct lapse_error *error) LAPSE_MUST_USE;

@@ -100,15 +100,6 @@ lapse_result login_encode(const struct login *login, struct buf *out)
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
-static bool is_one_of(struct slice words, struct slice wanted)
-{
-    struct slice word;
-    while (scope_next(&words, &word))
-        if (slice_equal(word, wanted))
-            return true;
-    return false;
-}
-
 lapse_result login_meets(const struct login *login, int64_t within_ms, struct slice by, int64_t now_ms,
                          struct lapse_error *error)
 {
@@ -116,7 +107,7 @@ lapse_result login_meets(const struct login *login, int64_t within_ms, struct sl
         return lapse_ok();
     if (login == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "a single sign-on login is required: lapse login");
-    if (by.len > 0 && !is_one_of(by, login->authenticated_by))
+    if (by.len > 0 && !scope_contains(by, login->authenticated_by))
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "the authentication method %.*s is required: lapse login --reauthenticate --auth-method \"%.*s\"",
