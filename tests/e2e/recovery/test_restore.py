@@ -441,6 +441,28 @@ class AuditBackup(unittest.TestCase):
         self.assertNotIn("warning", self.open("--export", self.audit, *self.signed))
         self.assert_locked_users("dev1", "dev2")
 
+    def test_recovery_does_not_need_the_files_before_the_recovered_state(self):
+        (node,) = self.cluster.nodes
+        self.lapse("unlock", f"subject:{principal('dev2')}")
+        self.add_records(20)
+        self.back_up_audit_log("--records", 4)
+        unneeded = sorted(self.audit.glob("epoch-1/0*.gz"))[:-1]
+        self.assertTrue(unneeded)
+        node.kill()
+        shutil.copytree(node.dir, self.cluster.dir / "survivor")
+        node.start()
+        self.cluster.wait_ready()
+        self.lock_and_back_up("dev1")
+        node.kill()
+        node.restore_copy(self.cluster.dir / "survivor")
+        run(LAPSED, "recover", "--data-dir", node.dir, "--yes")
+        node.start()
+        self.cluster.wait_ready()
+        for file in unneeded:
+            file.write_bytes(file.read_bytes()[:20])
+        self.assertNotIn("warning", self.open("--export", self.audit, *self.signed))
+        self.assert_locked_users("dev1")
+
     def test_lock_at_a_lower_revision_of_another_history_is_found_by_its_time(self):
         newer = self.cluster.dir / "newer.backup"
         self.add_records(30)
