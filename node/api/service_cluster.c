@@ -5,7 +5,6 @@
 #include "net/host_port.h"
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
-#include "proto/api/codec.h"
 #include "proto/api/convert.h"
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
@@ -13,121 +12,91 @@
 #include "proto/grant/principal.h"
 #include "proto/model.h"
 
-static lapse_result prepare_status(const struct unary_request *request, struct core_call *call,
-                                   struct lapse_error *error)
-{
-    (void)call;
-    lapse_v1_StatusRequest message;
-    return proto_decode(lapse_v1_StatusRequest_fields, request->bytes, &message, error);
-}
-
 static lapse_result prepare_list_members(const struct unary_request *request, struct core_call *call,
                                          struct lapse_error *error)
 {
-    lapse_v1_ListMembersRequest message;
-    lapse_result result = proto_decode(lapse_v1_ListMembersRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result) && message.linearizable)
+    const lapse_v1_ListMembersRequest *message = UNARY_MESSAGE(request, ListMembersRequest);
+    (void)error;
+    if (message->linearizable)
         call->op = CORE_MEMBERS_LINEARIZABLE;
-    return result;
-}
-
-static lapse_result prepare_list_roles(const struct unary_request *request, struct core_call *call,
-                                       struct lapse_error *error)
-{
-    (void)call;
-    lapse_v1_ListRolesRequest message;
-    return proto_decode(lapse_v1_ListRolesRequest_fields, request->bytes, &message, error);
+    return lapse_ok();
 }
 
 static lapse_result prepare_set_roles(const struct unary_request *request, struct core_call *call,
                                       struct lapse_error *error)
 {
-    lapse_v1_SetRolesRequest message;
+    const lapse_v1_SetRolesRequest *message = UNARY_MESSAGE(request, SetRolesRequest);
     struct command command = {.type = COMMAND_SET_ROLES};
-    lapse_result result = proto_decode(lapse_v1_SetRolesRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result) && !message.has_binding)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding is missing: specify the principal and its roles");
+    if (!message->has_binding)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "binding is missing: specify the principal and its roles");
+    lapse_result result = proto_roles_borrow(&message->binding, &command.set_roles.roles, error);
     if (lapse_is_ok(result))
-        result = proto_roles_borrow(&message.binding, &command.set_roles.roles, error);
-    if (lapse_is_ok(result))
-        result = parse_scope(call, message.binding.scope, message.binding.scope_count, &command.set_roles.scope, error);
+        result =
+            parse_scope(call, message->binding.scope, message->binding.scope_count, &command.set_roles.scope, error);
     if (!lapse_is_ok(result))
         return result;
-    command.set_roles.member = slice_str(message.binding.member);
-    return parse_command(call, &command, message.request_id, NULL, error);
+    command.set_roles.member = slice_str(message->binding.member);
+    return parse_command(call, &command, message->request_id, NULL, error);
 }
 
 static lapse_result prepare_set_domain(const struct unary_request *request, struct core_call *call,
                                        struct lapse_error *error)
 {
-    lapse_v1_SetDomainRequest message;
-    lapse_result result = proto_decode(lapse_v1_SetDomainRequest_fields, request->bytes, &message, error);
-    if (!lapse_is_ok(result))
-        return result;
+    const lapse_v1_SetDomainRequest *message = UNARY_MESSAGE(request, SetDomainRequest);
     /* Refuse to remove the trust domain of the caller's own certificate, so that the caller remains an operator and can
      * add the domain again. The store cannot check this, because it has only names and no certificates. */
-    if (!message.is_local &&
-        slice_equal(principal_trust_domain(slice_str(request->certified)), slice_str(message.domain)))
+    if (!message->is_local &&
+        slice_equal(principal_trust_domain(slice_str(request->certified)), slice_str(message->domain)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "your own certificate belongs to this trust domain, so you would lock yourself out. Ask an "
                           "operator with a certificate from another trust domain to make this change");
     struct command command = {.type = COMMAND_SET_LOCAL_DOMAIN,
-                              .set_local_domain = {.domain = slice_str(message.domain), .add = message.is_local}};
-    return parse_command(call, &command, message.request_id, NULL, error);
+                              .set_local_domain = {.domain = slice_str(message->domain), .add = message->is_local}};
+    return parse_command(call, &command, message->request_id, NULL, error);
 }
 
 /* Registers the certificate that the caller presented on this connection. */
 static lapse_result prepare_register_certificate(const struct unary_request *request, struct core_call *call,
                                                  struct lapse_error *error)
 {
-    lapse_v1_RegisterCertificateRequest message;
-    lapse_result result = proto_decode(lapse_v1_RegisterCertificateRequest_fields, request->bytes, &message, error);
-    if (!lapse_is_ok(result))
-        return result;
+    const lapse_v1_RegisterCertificateRequest *message = UNARY_MESSAGE(request, RegisterCertificateRequest);
     struct command command = {.type = COMMAND_REGISTER_CERTIFICATE,
                               .register_certificate.expires_ms = call->certificate.until_s * 1000};
-    return parse_command(call, &command, message.request_id, NULL, error);
+    return parse_command(call, &command, message->request_id, NULL, error);
 }
 
 static lapse_result prepare_report_probe(const struct unary_request *request, struct core_call *call,
                                          struct lapse_error *error)
 {
+    const lapse_v1_ReportProbeRequest *message = UNARY_MESSAGE(request, ReportProbeRequest);
     struct command command = {.type = COMMAND_REPORT_PROBE_RESULT};
-    lapse_v1_ReportProbeRequest message;
-    lapse_result result = proto_decode(lapse_v1_ReportProbeRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result))
-        result = parse_nested(request->bytes, lapse_v1_ReportProbeRequest_report_tag, "report",
-                              &command.report_probe_result.result, error);
-    return lapse_is_ok(result) ? parse_command(call, &command, message.request_id, NULL, error) : result;
+    lapse_result result = parse_nested(request->bytes, lapse_v1_ReportProbeRequest_report_tag, "report",
+                                       &command.report_probe_result.result, error);
+    return lapse_is_ok(result) ? parse_command(call, &command, message->request_id, NULL, error) : result;
 }
 
 static lapse_result prepare_open(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
-    lapse_v1_OpenRequest message;
-    lapse_result result = proto_decode(lapse_v1_OpenRequest_fields, request->bytes, &message, error);
-    if (!lapse_is_ok(result))
-        return result;
-    struct command command = {.type = COMMAND_OPEN_CLUSTER,
-                              .open_cluster = {.epoch = message.epoch,
-                                               .signature = slice_of(message.signature.bytes, message.signature.size)}};
-    return parse_command(call, &command, message.request_id, NULL, error);
+    const lapse_v1_OpenRequest *message = UNARY_MESSAGE(request, OpenRequest);
+    struct command command = {
+        .type = COMMAND_OPEN_CLUSTER,
+        .open_cluster = {.epoch = message->epoch,
+                         .signature = slice_of(message->signature.bytes, message->signature.size)}};
+    return parse_command(call, &command, message->request_id, NULL, error);
 }
 
 static lapse_result prepare_set_time(const struct unary_request *request, struct core_call *call,
                                      struct lapse_error *error)
 {
-    lapse_v1_SetTimeRequest message;
-    lapse_result result = proto_decode(lapse_v1_SetTimeRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result) && message.keep_grants && message.revoke_grants)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "keep_grants and revoke_grants are mutually exclusive");
-    if (!lapse_is_ok(result))
-        return result;
+    const lapse_v1_SetTimeRequest *message = UNARY_MESSAGE(request, SetTimeRequest);
+    if (message->keep_grants && message->revoke_grants)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "keep_grants and revoke_grants are mutually exclusive");
     struct command command = {.type = COMMAND_SET_TIME,
-                              .set_time = {.time_ms = message.time_ms,
-                                           .grants = message.keep_grants     ? TIME_GRANTS_KEEP
-                                                     : message.revoke_grants ? TIME_GRANTS_REVOKE
-                                                                             : TIME_GRANTS_UNSPECIFIED}};
-    return parse_command(call, &command, message.request_id, NULL, error);
+                              .set_time = {.time_ms = message->time_ms,
+                                           .grants = message->keep_grants     ? TIME_GRANTS_KEEP
+                                                     : message->revoke_grants ? TIME_GRANTS_REVOKE
+                                                                              : TIME_GRANTS_UNSPECIFIED}};
+    return parse_command(call, &command, message->request_id, NULL, error);
 }
 
 static lapse_result validate_name(uint32_t kind, struct slice name, struct lapse_error *error)
@@ -139,46 +108,42 @@ static lapse_result validate_name(uint32_t kind, struct slice name, struct lapse
 
 static lapse_result prepare_find(const struct unary_request *request, struct core_call *call, struct lapse_error *error)
 {
-    lapse_v1_FindRequest message;
-    lapse_result result = proto_decode(lapse_v1_FindRequest_fields, request->bytes, &message, error);
-    uint32_t kind = message.kind == 0 ? LOCK_SUBJECT : (uint32_t)message.kind;
-    if (lapse_is_ok(result) && kind == LOCK_SUBJECT)
-        result = principal_canonicalize(message.name, call->own, "name", error);
-    if (lapse_is_ok(result) && message.name[0] == '\0' && kind == LOCK_SUBJECT)
-        (void)snprintf(message.name, sizeof message.name, "%s", call->principal);
+    lapse_v1_FindRequest *message = UNARY_MESSAGE(request, FindRequest);
+    uint32_t kind = message->kind == 0 ? LOCK_SUBJECT : (uint32_t)message->kind;
+    lapse_result result = lapse_ok();
+    if (kind == LOCK_SUBJECT)
+        result = principal_canonicalize(message->name, call->own, "name", error);
+    if (lapse_is_ok(result) && message->name[0] == '\0' && kind == LOCK_SUBJECT)
+        (void)snprintf(message->name, sizeof message->name, "%s", call->principal);
     if (lapse_is_ok(result))
-        result = validate_name(kind, slice_str(message.name), error);
+        result = validate_name(kind, slice_str(message->name), error);
     if (lapse_is_ok(result))
-        call->state.find = (struct core_find){kind, core_call_keep(call, slice_str(message.name))};
+        call->state.find = (struct core_find){kind, core_call_keep(call, slice_str(message->name))};
     return result;
 }
 
 static lapse_result prepare_transfer(const struct unary_request *request, struct core_call *call,
                                      struct lapse_error *error)
 {
-    lapse_v1_TransferLeadershipRequest message;
-    lapse_result result = proto_decode(lapse_v1_TransferLeadershipRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result))
-        call->state.node.id = message.node_id;
-    return result;
+    const lapse_v1_TransferLeadershipRequest *message = UNARY_MESSAGE(request, TransferLeadershipRequest);
+    (void)error;
+    call->state.node.id = message->node_id;
+    return lapse_ok();
 }
 
 static lapse_result prepare_prefer(const struct unary_request *request, struct core_call *call,
                                    struct lapse_error *error)
 {
-    lapse_v1_PreferRequest message;
+    const lapse_v1_PreferRequest *message = UNARY_MESSAGE(request, PreferRequest);
     struct leader_preference preference = {0};
     struct buf value;
-    lapse_result result = proto_decode(lapse_v1_PreferRequest_fields, request->bytes, &message, error);
-    if (!lapse_is_ok(result))
-        return result;
-    for (pb_size_t i = 0; i < message.nodes_count; i++)
-        preference.nodes[preference.n_nodes++].id = message.nodes[i].id;
+    for (pb_size_t i = 0; i < message->nodes_count; i++)
+        preference.nodes[preference.n_nodes++].id = message->nodes[i].id;
     buf_init(&value, LIMIT_OBJECT_BYTES);
     struct wire_writer writer = wire_writer(&value);
     leader_preference_write(&writer, &preference);
     struct command command = {.type = COMMAND_PREFER_LEADER, .prefer_leader.preference = buf_slice(&value)};
-    result = parse_command(call, &command, message.request_id, NULL, error);
+    lapse_result result = parse_command(call, &command, message->request_id, NULL, error);
     buf_free(&value);
     return result;
 }
@@ -186,57 +151,50 @@ static lapse_result prepare_prefer(const struct unary_request *request, struct c
 static lapse_result prepare_add_node(const struct unary_request *request, struct core_call *call,
                                      struct lapse_error *error)
 {
-    lapse_v1_AddNodeRequest message;
+    const lapse_v1_AddNodeRequest *message = UNARY_MESSAGE(request, AddNodeRequest);
     struct host_port address;
-    lapse_result result = proto_decode(lapse_v1_AddNodeRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result) && (message.node_id == 0 || message.node_id > INT64_MAX))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "invalid node_id: it must be a positive number that this cluster has never used");
-    if (lapse_is_ok(result))
-        result = host_port_parse(message.address, &address, error);
+    if (message->node_id == 0 || message->node_id > INT64_MAX)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid node_id: it must be a positive number that this cluster has never used");
+    lapse_result result = host_port_parse(message->address, &address, error);
     if (!lapse_is_ok(result))
         return result;
-    call->state.node.id = message.node_id;
-    call->state.node.address = core_call_keep(call, slice_str(message.address));
-    call->state.node.update_address = message.update_address;
+    call->state.node.id = message->node_id;
+    call->state.node.address = core_call_keep(call, slice_str(message->address));
+    call->state.node.update_address = message->update_address;
     return lapse_ok();
 }
 
 static lapse_result prepare_remove_node(const struct unary_request *request, struct core_call *call,
                                         struct lapse_error *error)
 {
-    lapse_v1_RemoveNodeRequest message;
-    lapse_result result = proto_decode(lapse_v1_RemoveNodeRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result))
-        call->state.node =
-            (struct core_node){.id = message.node_id, .discard_audit_records = message.discard_audit_records};
-    return result;
+    const lapse_v1_RemoveNodeRequest *message = UNARY_MESSAGE(request, RemoveNodeRequest);
+    (void)error;
+    call->state.node =
+        (struct core_node){.id = message->node_id, .discard_audit_records = message->discard_audit_records};
+    return lapse_ok();
 }
 
 static lapse_result prepare_backup(const struct unary_request *request, struct core_call *call,
                                    struct lapse_error *error)
 {
-    lapse_v1_BackupRequest message;
-    lapse_result result = proto_decode(lapse_v1_BackupRequest_fields, request->bytes, &message, error);
-    if (!lapse_is_ok(result))
-        return result;
-    call->op = message.backup_id == 0 ? CORE_BACKUP : CORE_BACKUP_READ;
-    call->state.backup = (struct core_backup_cursor){message.backup_id, message.offset};
-    return result;
+    const lapse_v1_BackupRequest *message = UNARY_MESSAGE(request, BackupRequest);
+    (void)error;
+    call->op = message->backup_id == 0 ? CORE_BACKUP : CORE_BACKUP_READ;
+    call->state.backup = (struct core_backup_cursor){message->backup_id, message->offset};
+    return lapse_ok();
 }
 
 static lapse_result prepare_confirm_backup(const struct unary_request *request, struct core_call *call,
                                            struct lapse_error *error)
 {
-    lapse_v1_ConfirmBackupRequest message;
-    lapse_result result = proto_decode(lapse_v1_ConfirmBackupRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result) && message.audit_epoch == 0 && message.time_ms <= 0)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "invalid time_ms: use the value from the last BackupChunk of the backup");
-    if (lapse_is_ok(result))
-        call->state.confirmed =
-            (struct core_backup_confirmation){message.time_ms, message.audit_epoch, message.audit_revision};
-    return result;
+    const lapse_v1_ConfirmBackupRequest *message = UNARY_MESSAGE(request, ConfirmBackupRequest);
+    if (message->audit_epoch == 0 && message->time_ms <= 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid time_ms: use the value from the last BackupChunk of the backup");
+    call->state.confirmed =
+        (struct core_backup_confirmation){message->time_ms, message->audit_epoch, message->audit_revision};
+    return lapse_ok();
 }
 
 /* Joins the point ids, separated by spaces. */
@@ -259,42 +217,44 @@ static lapse_result check_points(const lapse_v1_UpgradeRequest *message, struct 
 static lapse_result prepare_upgrade(const struct unary_request *request, struct core_call *call,
                                     struct lapse_error *error)
 {
-    lapse_v1_UpgradeRequest message;
-    lapse_result result = proto_decode(lapse_v1_UpgradeRequest_fields, request->bytes, &message, error);
-    if (lapse_is_ok(result))
-        result = check_points(&message, error);
+    const lapse_v1_UpgradeRequest *message = UNARY_MESSAGE(request, UpgradeRequest);
+    lapse_result result = check_points(message, error);
     if (!lapse_is_ok(result))
         return result;
-    call->state.upgrade = (struct core_upgrade){.level = message.level == 0 ? level_newest() : message.level,
-                                                .dry_run = message.dry_run,
-                                                .skip_points = join_points(call, &message)};
+    call->state.upgrade = (struct core_upgrade){.level = message->level == 0 ? level_newest() : message->level,
+                                                .dry_run = message->dry_run,
+                                                .skip_points = join_points(call, message)};
     struct command command = {.type = COMMAND_SET_FEATURE_LEVEL,
                               .set_feature_level = {.feature_level = call->state.upgrade.level,
                                                     .points_to_fence = call->state.upgrade.skip_points}};
     /* Every cluster has at least the first feature level, so a request for that level needs no command. */
     return command.set_feature_level.feature_level == LEVEL_FIRST
                ? result
-               : parse_command(call, &command, message.request_id, NULL, error);
+               : parse_command(call, &command, message->request_id, NULL, error);
 }
 
 static const struct grpc_method methods[] = {
-    UNARY_METHOD("/lapse.v1.Cluster/Status", CORE_STATUS, prepare_status),
-    UNARY_METHOD("/lapse.v1.Cluster/ListMembers", CORE_MEMBERS, prepare_list_members),
-    UNARY_METHOD("/lapse.v1.Cluster/SetRoles", CORE_COMMIT, prepare_set_roles),
-    UNARY_METHOD("/lapse.v1.Cluster/SetDomain", CORE_COMMIT, prepare_set_domain),
-    UNARY_METHOD("/lapse.v1.Cluster/RegisterCertificate", CORE_COMMIT, prepare_register_certificate),
-    UNARY_METHOD("/lapse.v1.Cluster/ReportProbe", CORE_COMMIT, prepare_report_probe),
-    UNARY_METHOD("/lapse.v1.Cluster/Open", CORE_COMMIT, prepare_open),
-    UNARY_METHOD("/lapse.v1.Cluster/SetTime", CORE_COMMIT, prepare_set_time),
-    UNARY_METHOD("/lapse.v1.Cluster/Find", CORE_FIND, prepare_find),
-    UNARY_METHOD("/lapse.v1.Cluster/ListRoles", CORE_ROLES, prepare_list_roles),
-    UNARY_METHOD("/lapse.v1.Cluster/TransferLeadership", CORE_TRANSFER, prepare_transfer, .is_strict = true),
-    UNARY_METHOD("/lapse.v1.Cluster/Prefer", CORE_PREFER, prepare_prefer),
-    UNARY_METHOD("/lapse.v1.Cluster/AddNode", CORE_ADD_NODE, prepare_add_node, .is_strict = true),
-    UNARY_METHOD("/lapse.v1.Cluster/RemoveNode", CORE_REMOVE_NODE, prepare_remove_node, .is_strict = true),
-    UNARY_METHOD("/lapse.v1.Cluster/Backup", CORE_BACKUP, prepare_backup),
-    UNARY_METHOD("/lapse.v1.Cluster/ConfirmBackup", CORE_BACKUP_CONFIRM, prepare_confirm_backup, .is_strict = true),
-    UNARY_METHOD("/lapse.v1.Cluster/Upgrade", CORE_UPGRADE, prepare_upgrade, .is_strict = true),
+    UNARY_METHOD("/lapse.v1.Cluster/Status", StatusRequest, CORE_STATUS, NULL),
+    UNARY_METHOD("/lapse.v1.Cluster/ListMembers", ListMembersRequest, CORE_MEMBERS, prepare_list_members),
+    UNARY_METHOD("/lapse.v1.Cluster/SetRoles", SetRolesRequest, CORE_COMMIT, prepare_set_roles),
+    UNARY_METHOD("/lapse.v1.Cluster/SetDomain", SetDomainRequest, CORE_COMMIT, prepare_set_domain),
+    UNARY_METHOD("/lapse.v1.Cluster/RegisterCertificate", RegisterCertificateRequest, CORE_COMMIT,
+                 prepare_register_certificate),
+    UNARY_METHOD("/lapse.v1.Cluster/ReportProbe", ReportProbeRequest, CORE_COMMIT, prepare_report_probe),
+    UNARY_METHOD("/lapse.v1.Cluster/Open", OpenRequest, CORE_COMMIT, prepare_open),
+    UNARY_METHOD("/lapse.v1.Cluster/SetTime", SetTimeRequest, CORE_COMMIT, prepare_set_time),
+    UNARY_METHOD("/lapse.v1.Cluster/Find", FindRequest, CORE_FIND, prepare_find),
+    UNARY_METHOD("/lapse.v1.Cluster/ListRoles", ListRolesRequest, CORE_ROLES, NULL),
+    UNARY_METHOD("/lapse.v1.Cluster/TransferLeadership", TransferLeadershipRequest, CORE_TRANSFER, prepare_transfer,
+                 .is_strict = true),
+    UNARY_METHOD("/lapse.v1.Cluster/Prefer", PreferRequest, CORE_PREFER, prepare_prefer),
+    UNARY_METHOD("/lapse.v1.Cluster/AddNode", AddNodeRequest, CORE_ADD_NODE, prepare_add_node, .is_strict = true),
+    UNARY_METHOD("/lapse.v1.Cluster/RemoveNode", RemoveNodeRequest, CORE_REMOVE_NODE, prepare_remove_node,
+                 .is_strict = true),
+    UNARY_METHOD("/lapse.v1.Cluster/Backup", BackupRequest, CORE_BACKUP, prepare_backup),
+    UNARY_METHOD("/lapse.v1.Cluster/ConfirmBackup", ConfirmBackupRequest, CORE_BACKUP_CONFIRM, prepare_confirm_backup,
+                 .is_strict = true),
+    UNARY_METHOD("/lapse.v1.Cluster/Upgrade", UpgradeRequest, CORE_UPGRADE, prepare_upgrade, .is_strict = true),
 };
 
 const struct grpc_method *service_cluster_methods(size_t *n)

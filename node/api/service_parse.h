@@ -1,6 +1,5 @@
 /* Helpers with which the services convert generated messages into core calls. Each function fails with INVALID_ARGUMENT
- * or OUT_OF_RANGE, and a message that names the field. The services allocate the messages on the heap, because many are
- * too large for the stack. */
+ * or OUT_OF_RANGE, and a message that names the field. */
 #ifndef LAPSE_NODE_API_SERVICE_PARSE_H
 #define LAPSE_NODE_API_SERVICE_PARSE_H
 

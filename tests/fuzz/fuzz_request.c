@@ -190,8 +190,8 @@ static void call_method(const char *path, const char *caller, json_t *request)
     outcome = (struct store_outcome){0};
     if (lapse_is_ok(
             json_value_to_message(schema_find_method(slice_str(path))->request, request, &bytes, &outcome.error))) {
-        const lapse_result result =
-            method->prepare(&(struct unary_request){method, &edge, buf_slice(&bytes), caller}, call, &outcome.error);
+        const lapse_result result = unary_decode_request(
+            &(struct unary_request){method, &edge, buf_slice(&bytes), caller}, call, &outcome.error);
         CHECK(result.code == outcome.error.code); /* The node responds with the error, so it must be set. */
         if (lapse_is_ok(result) && call->write.command.len > 0)
             apply_accepted(&call->write.command);

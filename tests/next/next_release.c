@@ -2,6 +2,7 @@
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
 #include "proto/api/schema_index.h"
+#include "proto/lapse/v1/cluster.pb.h"
 #include "tests/next/next.h"
 
 const struct grpc_method *__real_service_cluster_methods(size_t *n);
@@ -16,7 +17,7 @@ static lapse_result prepare_note(const struct unary_request *request, struct cor
     return parse_command(call, &command, "", NULL, error);
 }
 
-static const struct grpc_method note = UNARY_METHOD("/lapse.v1.Cluster/Note", CORE_COMMIT, prepare_note);
+static const struct grpc_method note = UNARY_METHOD("/lapse.v1.Cluster/Note", StatusRequest, CORE_COMMIT, prepare_note);
 
 const struct grpc_method *__wrap_service_cluster_methods(size_t *n)
 {
