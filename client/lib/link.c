@@ -319,9 +319,9 @@ void link_budget_charge(struct client_link *link, int handshakes)
     link->budget_full_ms = max_i64(link->budget_full_ms, clock_boot_ms()) + handshakes * handshake_cost_ms(link);
 }
 
-int64_t link_budget_wait_ms(const struct client_link *link)
+int64_t link_budget_wait_ms(const struct client_link *link, int64_t now_ms)
 {
-    const int64_t wait_ms = link->budget_full_ms - clock_boot_ms() - (BUDGET_HANDSHAKES - 1) * handshake_cost_ms(link);
+    const int64_t wait_ms = link->budget_full_ms - now_ms - (BUDGET_HANDSHAKES - 1) * handshake_cost_ms(link);
     return max_i64(min_i64(wait_ms, handshake_cost_ms(link)), 0);
 }
 
@@ -357,7 +357,7 @@ static void throttle_next_attempt(const struct link_connection *connection)
     if (wanted_ms > 0 && wanted_ms <= LIMIT_CALL_MS)
         return;
     link_budget_charge(link, 1);
-    const uint64_t wait_ms = (uint64_t)link_budget_wait_ms(link);
+    const uint64_t wait_ms = (uint64_t)link_budget_wait_ms(link, clock_boot_ms());
     if (wait_ms > uv_timer_get_due_in(&link->pause))
         CHECK(uv_timer_start(&link->pause, on_pause_over, wait_ms / 2 + link_random_below((uint32_t)wait_ms), 0) == 0);
 }

@@ -36,7 +36,7 @@ static bool can_attempt(struct client_link *link, const struct link_endpoint *en
             return false;
     if (hedge != NULL)
         return link_is_usable(link, hedge);
-    if (link_budget_wait_ms(link) > 0 || (link->only != NULL && endpoint != link->only))
+    if (link_budget_wait_ms(link, clock_boot_ms()) > 0 || (link->only != NULL && endpoint != link->only))
         return false;
     if (link->current != NULL && endpoint == link->current->endpoint)
         return link->confirms_nodes && link->current->is_verified;

@@ -167,8 +167,8 @@ lapse_result link_connect(struct client_link *link, struct link_endpoint *endpoi
                           struct link_connection **connection, struct lapse_error *error) LAPSE_MUST_USE;
 /* Charges `handshakes` to the retry budget. A negative number is a refund. */
 void link_budget_charge(struct client_link *link, int handshakes);
-/* Returns the time until the retry budget allows another handshake; 0 if it does now. */
-int64_t link_budget_wait_ms(const struct client_link *link);
+/* Returns the time from `now_ms` until the retry budget allows another handshake; 0 if it already does. */
+int64_t link_budget_wait_ms(const struct client_link *link, int64_t now_ms);
 /* Returns whether the link belongs to a guard whose lease has not expired. */
 bool link_has_lease(const struct client_link *link);
 /* Returns whether the connection is open and may receive calls. Accepts NULL. */

@@ -240,7 +240,7 @@ static bool is_ping_overdue(const struct client_link *link)
 static void check_ping(uv_timer_t *timer)
 {
     struct client_link *link = timer->data;
-    if (!is_wanted(link) || !is_ping_overdue(link) || link_budget_wait_ms(link) > 0)
+    if (!is_wanted(link) || !is_ping_overdue(link) || link_budget_wait_ms(link, clock_boot_ms()) > 0)
         return;
     link_budget_charge(link, 1);
     drop_standby(link);

@@ -340,13 +340,11 @@ static int64_t get_recovery_us(const struct instance *instance)
     return RECOVERY_US + (world.n_faults > 0 ? instance->point->lease_ms * MILLISECOND : 0);
 }
 
-/* Like link_budget_wait_ms, but with the clock of the instance's host. */
 static bool is_retry_budget_exhausted(const struct instance *instance)
 {
     const struct client_link *link = instance->guard->client->link;
     const int64_t now_ms = host_clock_us(instance->process->host) / MILLISECOND;
-    return link != NULL &&
-           link->budget_full_ms - now_ms > (int64_t)(BUDGET_HANDSHAKES - 1) * BUDGET_BACKOFFS * link->backoff_max_ms;
+    return link != NULL && link_budget_wait_ms(link, now_ms) > 0;
 }
 
 static bool is_excused(const struct instance *instance)
