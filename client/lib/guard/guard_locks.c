@@ -178,11 +178,6 @@ void guard_locks_free(struct guard_locks *locks)
     free(locks);
 }
 
-uint32_t guard_locks_count(const struct guard_locks *locks)
-{
-    return HASH_COUNT(locks->known);
-}
-
 static bool is_well_formed(const struct lapse_lock *lock)
 {
     struct slice target = slice_str(lock->target);

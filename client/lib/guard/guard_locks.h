@@ -32,7 +32,6 @@ bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock);
 bool guard_locks_accepts(const struct guard_locks *locks, const struct lapse_lock *lock);
 /* Removes a lock that was lifted or has expired at `revision`. */
 void guard_locks_lift(struct guard_locks *locks, const char *name, uint64_t revision);
-uint32_t guard_locks_count(const struct guard_locks *locks);
 /* Returns whether a lock that was set after `revision` denies the query. It examines every lock. */
 bool guard_locks_deny_after(const struct guard_locks *locks, const struct grant_query *query, uint64_t revision);
 

@@ -96,7 +96,7 @@ Test(guard_locks, an_outdated_lock_changes_nothing)
     guard_locks_lift(locks, "user:dev1", 6);
     expect(denies(locks, &query));
     guard_locks_lift(locks, "user:dev2", 9);
-    expect_eq(guard_locks_count(locks), 1);
+    expect(denies(locks, &query), "another lock was lifted");
     guard_locks_lift(locks, "user:dev1", 8);
     expect_not(denies(locks, &query));
     expect_null(guard_locks_set(locks));
@@ -115,7 +115,7 @@ Test(guard_locks, invalid_locks_are_rejected_and_irrelevant_ones_are_skipped)
     expect_not(put_lock(locks, LAPSE_LOCK_RESOURCE, longer, 1));
     expect(put_lock(locks, LAPSE_LOCK_POINT, "edge-1", 1));
     expect(put_lock(locks, (enum lapse_lock_kind)77, "?", 1));
-    expect_eq(guard_locks_count(locks), 0);
+    expect_null(guard_locks_set(locks));
     for (unsigned i = 0; i < LIMIT_LOCKS; i++) {
         snprintf(longer, sizeof longer, "db/%u", i);
         expect(put_lock(locks, LAPSE_LOCK_RESOURCE, longer, 1));
