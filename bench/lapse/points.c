@@ -76,7 +76,7 @@ static lapse_result point_open(struct client_thread *thread, const struct cluste
     /* Use the default backoff, as real points do. Thousands of simultaneous retries would block each other. */
     options.client.backoff_max_ms = 0;
     snprintf(id, sizeof id, CLUSTER_POINT_PREFIX "%u", i + 1);
-    return guard_open_on(thread, &options, &callbacks, point, &point->guard, error);
+    return guard_open_on(thread, (struct guard_traits){0}, &options, &callbacks, point, &point->guard, error);
 }
 
 static lapse_result wait_ready(struct lapse_guard *guard, uint32_t lease_ms, struct lapse_error *error)
