@@ -24,10 +24,8 @@
 
 static void print_if_set(const char *before, const char *text)
 {
-    if (*text == '\0')
-        return;
-    fputs(before, stderr);
-    output_text(stderr, text);
+    if (*text != '\0')
+        output_escaped(stderr, "%s%s", before, text);
 }
 
 /* --- Grants that several commands share --------------------------------------------------------------------------- */
@@ -135,8 +133,7 @@ static void print_access_ended(const struct cli_access *access, const char *verd
 {
     bool ended = lapse_grant_state_is_terminal(grant->state);
     access_interrupt();
-    fputs("lapse: access to ", stderr);
-    output_text(stderr, access->resource);
+    output_escaped(stderr, "lapse: access to %s", access->resource);
     fprintf(stderr, " has ended: %s", ended ? lapse_grant_state_name(grant->state) : reason_text(verdict));
     if (ended) {
         print_if_set(" by ", grant->ended_by);
@@ -373,9 +370,8 @@ static void print_access(const struct cli_access *access)
     int64_t left_ms = (access->until_us - clock_boot_us() + 500000) / 1000000 * 1000;
     duration_format(left_ms, time, sizeof time);
     duration_format_end(left_ms, end);
-    fputs("lapse: access to ", stderr);
-    output_text(stderr, access->resource);
-    fprintf(stderr, " for %s, until %s, by grant %s\n", time, end, access->grant_id);
+    output_escaped(stderr, "lapse: access to %s for %s, until %s, by grant %s\n", access->resource, time, end,
+                   access->grant_id);
 }
 
 /* Parses --action and checks it against the access that enforcement points offer, so that approvers get no request for

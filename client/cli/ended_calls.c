@@ -155,11 +155,8 @@ static void print_table(FILE *out, const json_t *calls, const struct call_sum *s
     output_table_free(table);
     if (json_array_size(calls) > 0)
         fprintf(out, "%s.\n", call_sum_text(sum, text));
-    if (sum->advisory != NULL) {
-        fputs("ADVISORY: ", out);
-        output_text(out, sum->advisory);
-        fputc('\n', out);
-    }
+    if (sum->advisory != NULL)
+        output_escaped(out, "ADVISORY: %s\n", sum->advisory);
 }
 
 int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *which, bool always)

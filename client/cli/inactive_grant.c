@@ -61,21 +61,16 @@ void inactive_grant_print(FILE *out, const struct inactive_grant *inactive, int6
 {
     char when[96];
     CHECK(is_inactive(inactive->state));
-    fprintf(out, "%s ", clauses[inactive->state].noun);
-    output_text(out, inactive->id);
+    output_escaped(out, "%s %s", clauses[inactive->state].noun, inactive->id);
     if (!lapse_grant_state_is_terminal(inactive->state))
         fputs(inactive->is_current ? " is" : " was", out);
     fprintf(out, " %s", clauses[inactive->state].predicate);
-    if (*inactive->ended_by != '\0') {
-        fputs(" by ", out);
-        output_text(out, inactive->ended_by);
-    }
+    if (*inactive->ended_by != '\0')
+        output_escaped(out, " by %s", inactive->ended_by);
     if (inactive->ended_ms != 0) {
         value_format_time(inactive->ended_ms, now_ms, when, sizeof when);
         fprintf(out, " at %s", when);
     }
-    if (*inactive->reason != '\0') {
-        fputs(": ", out);
-        output_text(out, inactive->reason);
-    }
+    if (*inactive->reason != '\0')
+        output_escaped(out, ": %s", inactive->reason);
 }

@@ -31,11 +31,8 @@ static void print_suggestion(struct cli *cli, const struct cli_list *list, const
     (void)cli_list_each(cli, list, &args, add_candidate, &search, &error)
         .code; /* If the call fails, there is no suggestion. */
     const char *nearest = suggest_name(&search.suggestion);
-    if (nearest == NULL || search.suggestion.distance == 0)
-        return;
-    fputs("Did you mean ", stderr);
-    output_text(stderr, nearest);
-    fputs("?\n", stderr);
+    if (nearest != NULL && search.suggestion.distance != 0)
+        output_escaped(stderr, "Did you mean %s?\n", nearest);
 }
 
 int known_name_fail(struct cli *cli, const struct cli_list *list, const struct lapse_error *error)
@@ -56,9 +53,7 @@ static void print_unknown(const char *begin, enum lapse_lock_kind kind, const st
                                              [LAPSE_LOCK_LOGIN] = "no known login"};
     size_t len = strlen(found->name);
     bool pattern = len > 0 && found->name[len - 1] == '*';
-    fprintf(stderr, "%s%s %s ", begin, kind_names[kind], pattern ? "matches" : "is named");
-    output_text(stderr, found->name);
-    fputs(" yet", stderr);
+    output_escaped(stderr, "%s%s %s %s yet", begin, kind_names[kind], pattern ? "matches" : "is named", found->name);
     for (size_t i = 0; i < found->n_suggestions; i++) {
         fputs(i == 0 ? "; did you mean " : i + 1 == found->n_suggestions ? " or " : ", ", stderr);
         output_text(stderr, found->suggestions[i]);

@@ -139,9 +139,8 @@ int offers_print(struct cli *cli)
                                  "There is no database that you may request. `lapse whoami` shows your roles and "
                                  "groups. An operator can list the proxies with `lapse points`.");
     if (lapse_is_ok(result) && listing.command[0] != '\0') {
-        fputs("\nTo connect, run: ", cli->out);
-        output_text(cli->out, listing.command);
         fputc('\n', cli->out);
+        output_escaped(cli->out, "To connect, run: %s\n", listing.command);
     }
     output_table_free(listing.table);
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
@@ -157,11 +156,8 @@ static int find_offer(struct cli *cli, const struct lapse_find_offer_args *offer
     *found = (struct lapse_offer_found){0};
     if (!lapse_is_ok(lapse_find_offer(cli->client, offer_query, cli->timeout_ms, found, &error)))
         return cli_exit_code(error.code) == CLI_UNAVAILABLE || offer_query->n_actions == 0 ? cli_fail(&error) : CLI_OK;
-    if (found->message[0] != '\0') {
-        fputs("lapse: ", stderr);
-        output_text(stderr, found->message);
-        fputc('\n', stderr);
-    }
+    if (found->message[0] != '\0')
+        output_escaped(stderr, "lapse: %s\n", found->message);
     return CLI_OK;
 }
 

@@ -223,11 +223,8 @@ static void print_attestations(struct cli *cli, const struct lapse_barrier_view 
     if (!lapse_is_ok(record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, &search, &error)))
         fputs("This result may depend on an attestation: an auditor can check with `lapse evidence`.\n", out);
     json_object_foreach (exposure_trail_all(search.trail), key, exposure) {
-        if (!exposure_is_attested(exposure))
-            continue;
-        fputs("Attested, not verified: ", out);
-        output_text(out, exposure_describe(exposure, text));
-        fputc('\n', out);
+        if (exposure_is_attested(exposure))
+            output_escaped(out, "Attested, not verified: %s\n", exposure_describe(exposure, text));
     }
     json_decref(search.trail);
 }
@@ -286,9 +283,7 @@ static void print_progress(const struct lapse_barrier *barrier, const struct lap
         fprintf(stderr, ", %" PRIu32 " lease expired", barrier->lease_expired);
     fputc('\n', stderr);
     for (size_t i = 0; i < n && i < NAMED_POINTS_MAX && receipts[i].level != LAPSE_RECEIPT_ENFORCED; i++) {
-        fputs("  ", stderr);
-        output_text(stderr, receipts[i].point);
-        fprintf(stderr, ": %s", lapse_receipt_level_name(receipts[i].level));
+        output_escaped(stderr, "  %s: %s", receipts[i].point, lapse_receipt_level_name(receipts[i].level));
         if (receipts[i].left_ms > 0)
             fprintf(stderr, ", lease expires in at most %" PRIu32 " ms", receipts[i].left_ms);
         fputc('\n', stderr);

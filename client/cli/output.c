@@ -1,6 +1,7 @@
 #include "client/cli/output.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -13,6 +14,21 @@
 #include "client/lib/text/value.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
+
+void output_escaped(FILE *out, const char *format, ...)
+{
+    char *text;
+    va_list args;
+    va_start(args, format);
+    const int len = vasprintf(&text, format, args);
+    va_end(args);
+    CHECK(len >= 0 && *format != '\0');
+    const bool ends_line = format[strlen(format) - 1] == '\n';
+    text[len - ends_line] = '\0';
+    output_text(out, text);
+    fputs(ends_line ? "\n" : "", out);
+    free(text);
+}
 
 /* --- JSON --------------------------------------------------------------------------------------------------------- */
 
@@ -108,9 +124,7 @@ void output_line(FILE *out, const char *name, const char *text)
 {
     if (*text == '\0')
         return;
-    fprintf(out, "  %-16s", name);
-    output_text(out, text);
-    fputc('\n', out);
+    output_escaped(out, "  %-16s%s\n", name, text);
 }
 
 void output_line_time(FILE *out, const char *name, int64_t time_ms, int64_t now_ms)

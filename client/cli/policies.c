@@ -199,8 +199,7 @@ static lapse_result report_if_unmatched(void *arg, struct slice *name, const cha
     fprintf(stderr, "%s: %s: %s ", unmatched->policy, field,
             principal_is_group(canonical) ? "no user who has logged in is a member of"
                                           : "no principal with a role is named");
-    output_text(stderr, text);
-    fputc('\n', stderr);
+    output_escaped(stderr, "%s\n", text);
     return result;
 }
 

@@ -63,20 +63,15 @@ static void print_about(FILE *out, const json_t *event)
                                         "barrier.outcome"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         const char *text = audit_text(event, paths[i]);
-        if (*text == '\0')
-            continue;
-        fputs("  ", out);
-        output_text(out, text);
+        if (*text != '\0')
+            output_escaped(out, "  %s", text);
     }
-    if (audit_member(event, "use") != NULL) {
-        fprintf(out, "  %" PRId64 " at ", audit_number(event, "use.count"));
-        output_text(out, audit_text(event, "use.point"));
-    }
+    if (audit_member(event, "use") != NULL)
+        output_escaped(out, "  %" PRId64 " at %s", audit_number(event, "use.count"), audit_text(event, "use.point"));
     if (audit_member(event, "exposure") != NULL) {
         char text[EXPOSURE_TEXT_SIZE];
         json_t *exposure = exposure_of_event(event);
-        fputs("  ", out);
-        output_text(out, exposure_describe(exposure, text));
+        output_escaped(out, "  %s", exposure_describe(exposure, text));
         json_decref(exposure);
     }
 }
@@ -97,14 +92,11 @@ static void print_record(void *arg, const struct lapse_audit_record *record)
     char clock[AUDIT_CLOCK_SIZE], number[32];
     json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, &error);
     if (event == NULL) {
-        fprintf(stderr, "lapse: record %" PRIu64 ": ", record->revision);
-        output_text(stderr, error.message);
-        fputc('\n', stderr);
+        output_escaped(stderr, "lapse: record %" PRIu64 ": %s\n", record->revision, error.message);
     } else if (cli_output(cli) == CLI_JSON) {
         output_json_line(cli->out, audit_record_line(record, event));
     } else if (cli_output(cli) == CLI_ID) {
-        output_text(cli->out, audit_text(event, "grant.id"));
-        fputc('\n', cli->out);
+        output_escaped(cli->out, "%s\n", audit_text(event, "grant.id"));
         json_decref(event);
     } else {
         fprintf(cli->out, "%8" PRIu64 "  %-24s  %-21s ", record->revision,
@@ -415,8 +407,7 @@ static json_t *verdict_json(const struct audit_verdict *v)
 static void print_verdict(FILE *out, const struct audit_verdict *v)
 {
     char clock[AUDIT_CLOCK_SIZE];
-    fputs("cluster ", out);
-    output_text(out, v->cluster);
+    output_escaped(out, "cluster %s", v->cluster);
     fprintf(out, ": records %" PRIu64 " to %" PRIu64 ", %" PRIu64 " in all, form one chain without a gap, up to %s\n",
             v->first, v->last, v->records, audit_clock(v->last_ms, clock));
     if (v->signed_to > 0)

@@ -164,9 +164,8 @@ static lapse_result print_active_grants(void *arg, const void *item, int64_t now
         if (!lapse_is_ok(result))
             return result;
         if (view.grant.state == LAPSE_STATE_ACTIVE) {
-            fprintf(stderr, "lapse: exposure %" PRIu64 " lists the active grant %s of ", exposure->id, args.grant_id);
-            output_text(stderr, view.grant.subject);
-            fputc('\n', stderr);
+            output_escaped(stderr, "lapse: exposure %" PRIu64 " lists the active grant %s of %s\n", exposure->id,
+                           args.grant_id, view.grant.subject);
             search->n_active++;
         }
         lapse_grant_view_free(&view);

@@ -44,10 +44,7 @@ static void outcome_print(struct cli *cli, const struct testing *testing, const 
         return;
     fprintf(cli->out, "%s:%" PRIu32 ": %s: ", yaml_file(testing->tests.tree), test->at->line,
             outcome->as_expected ? "ok" : "FAILED");
-    output_text(cli->out, (const char *)test->name.data);
-    fputs(": ", cli->out);
-    output_text(cli->out, outcome->verdict);
-    fputc('\n', cli->out);
+    output_escaped(cli->out, "%s: %s\n", (const char *)test->name.data, outcome->verdict);
 }
 
 static bool *rule_of(const struct testing *testing, bool *const *reached, const struct policy_outcome *outcome)

@@ -29,9 +29,7 @@ static int cmd_run(struct cli *cli)
         return cli_usage_error(cli, "lapse run requires a program after its flags: -- PROGRAM [ARGUMENT...]");
     /* Don't request access for a program that can't start. */
     if (!program_exists(cli->program[0])) {
-        fputs("lapse: there is no program ", stderr);
-        output_text(stderr, cli->program[0]);
-        fputc('\n', stderr);
+        output_escaped(stderr, "lapse: there is no program %s\n", cli->program[0]);
         return PROGRAM_NOT_FOUND;
     }
     /* The supervisor opens its own connection, because threads do not survive a fork. */

@@ -85,12 +85,8 @@ static void print_step(struct cli *cli, json_t *step)
     }
     fprintf(cli->out, "\n# %s, record %" PRId64 ", ", value_format_moment(audit_number(step, "time_ms"), true, when),
             audit_number(step, "revision"));
-    output_text(cli->out, audit_text(step, "actor"));
-    fputs(": ", cli->out);
-    output_text(cli->out, audit_text(step, "what"));
-    fputc('\n', cli->out);
-    output_text(cli->out, audit_text(step, "command"));
-    fputc('\n', cli->out);
+    output_escaped(cli->out, "%s: %s\n", audit_text(step, "actor"), audit_text(step, "what"));
+    output_escaped(cli->out, "%s\n", audit_text(step, "command"));
 }
 
 static int print_steps(struct cli *cli, const struct undo *undo)

@@ -76,11 +76,8 @@ static void print_named(FILE *out, const struct lapse_event *event)
                               {event->review.name, event->review.comment},
                               {event->probe.target, event->probe.finding}};
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++)
-        if (*named[i][0] != '\0') {
-            output_text(out, named[i][0]);
-            fputs("  ", out);
-            output_text(out, named[i][1]);
-        }
+        if (*named[i][0] != '\0')
+            output_escaped(out, "%s  %s", named[i][0], named[i][1]);
 }
 
 static void print_exposure(FILE *out, const struct lapse_event *event)
@@ -113,17 +110,13 @@ static void print_object(FILE *out, const struct lapse_event *event)
     } else if (*event->task.id != '\0') {
         const struct lapse_task *task = &event->task;
         const bool refused = event->type == LAPSE_EVENT_TASK_REFUSED && task->n_refusals > 0;
-        output_text(out, task->id);
-        fputs("  ", out);
-        output_text(out, refused ? task->refusals[task->n_refusals - 1].subject : task->agent);
-        fputs("  ", out);
+        output_escaped(out, "%s  %s  ", task->id, refused ? task->refusals[task->n_refusals - 1].subject : task->agent);
         output_text(out, refused               ? task->refusals[task->n_refusals - 1].resource
                          : task->ended_ms != 0 ? task->reason
                                                : task->description);
     } else if (event->changes.n_items > 0) {
-        fprintf(out, "%zu change%s starting at revision %" PRIu64 "  ", event->changes.n_items,
-                event->changes.n_items == 1 ? "" : "s", event->changes.first_revision);
-        output_text(out, event->changes.reason);
+        output_escaped(out, "%zu change%s starting at revision %" PRIu64 "  %s", event->changes.n_items,
+                       event->changes.n_items == 1 ? "" : "s", event->changes.first_revision, event->changes.reason);
     } else if (*event->leaver.name != '\0') {
         output_text(out, *event->leaver.person != '\0' ? event->leaver.person : event->leaver.name);
     } else if (*event->scim_client.name != '\0' || *event->scim_resource.name != '\0') {
@@ -148,16 +141,10 @@ static void print_enforcement(FILE *out, const struct lapse_event *event)
         output_receipt_counts(out, barrier);
         fprintf(out, ", after %" PRId64 " ms", barrier->done_ms - barrier->time_ms);
     }
-    if (*event->session.point != '\0') {
-        fputs("  at ", out);
-        output_text(out, event->session.point);
-        fputs("  ", out);
-        output_text(out, event->session.description);
-    }
-    if (*event->session.failure != '\0') {
-        fputs("  termination not verified: ", out);
-        output_text(out, event->session.failure);
-    }
+    if (*event->session.point != '\0')
+        output_escaped(out, "  at %s  %s", event->session.point, event->session.description);
+    if (*event->session.failure != '\0')
+        output_escaped(out, "  termination not verified: %s", event->session.failure);
 }
 
 void output_event(FILE *out, const struct lapse_event *event)
@@ -167,19 +154,14 @@ void output_event(FILE *out, const struct lapse_event *event)
             lapse_event_type_name(event->type));
     if (*event->grant.id != '\0') {
         output_join(event->grant.actions, event->grant.n_actions, ",", words, sizeof words);
-        fprintf(out, " %s  ", event->grant.id);
-        output_text(out, event->grant.subject);
-        fputs("  ", out);
-        output_text(out, event->grant.resource);
+        output_escaped(out, " %s  %s  %s", event->grant.id, event->grant.subject, event->grant.resource);
         fprintf(out, "  %s", words);
     } else {
         print_object(out, event);
     }
     print_enforcement(out, event);
-    if (*event->grant.reason != '\0') {
-        fputs("  ", out);
-        output_text(out, event->grant.reason);
-    }
+    if (*event->grant.reason != '\0')
+        output_escaped(out, "  %s", event->grant.reason);
     fputc('\n', out);
     fflush(out);
 }
@@ -211,9 +193,7 @@ static void on_resync(void *arg, const char *reason)
     if (cli_output(w->cli) == CLI_JSON) {
         json_line(w, &(struct watch_message){.resync = {reason}});
     } else if (cli_output(w->cli) == CLI_TABLE) {
-        fputs("resync: ", w->cli->out);
-        output_text(w->cli->out, reason);
-        fputc('\n', w->cli->out);
+        output_escaped(w->cli->out, "resync: %s\n", reason);
         flush_output(w);
     }
 }
@@ -232,9 +212,7 @@ static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
         output_join(grant->actions, grant->n_actions, ",", words, sizeof words);
         fprintf(w->cli->out, "%s  %8" PRIu64 "  is %-11s %s  ", value_format_moment(grant->requested_ms, false, clock),
                 grant->revision, lapse_grant_state_name(grant->state), grant->id);
-        output_text(w->cli->out, grant->subject);
-        fputs("  ", w->cli->out);
-        output_text(w->cli->out, grant->resource);
+        output_escaped(w->cli->out, "%s  %s", grant->subject, grant->resource);
         fprintf(w->cli->out, "  %s\n", words);
     }
 }
@@ -248,12 +226,9 @@ static void on_snapshot_lock(void *arg, const struct lapse_lock *lock)
         json_line(w, &(struct watch_message){.snapshot_lock = *lock});
     } else if (cli_output(w->cli) == CLI_TABLE) {
         char clock[VALUE_TIME_SIZE];
-        fprintf(w->cli->out, "%s  %8" PRIu64 "  is %-11s ", value_format_moment(lock->locked_ms, false, clock),
-                lock->revision, "LOCKED");
-        output_text(w->cli->out, lock->name);
-        fputs("  ", w->cli->out);
-        output_text(w->cli->out, lock->reason);
-        fputc('\n', w->cli->out);
+        output_escaped(w->cli->out, "%s  %8" PRIu64 "  is %-11s %s  %s\n",
+                       value_format_moment(lock->locked_ms, false, clock), lock->revision, "LOCKED", lock->name,
+                       lock->reason);
     }
 }
 
@@ -300,9 +275,7 @@ static void on_status(void *arg, const struct lapse_watch_status *status)
         w->is_stale = false;
         w->reported_us = 0;
     } else if (is_stale || w->reported_us == 0 || now_us - w->reported_us >= REMIND_US) {
-        fputs(is_stale ? "lapse: " : "lapse: not connected, retrying: ", stderr);
-        output_text(stderr, status->message);
-        fputc('\n', stderr);
+        output_escaped(stderr, "lapse: %s%s\n", is_stale ? "" : "not connected, retrying: ", status->message);
         w->is_stale = w->is_stale || is_stale;
         w->reported_us = is_stale ? 0 : now_us;
     }

@@ -222,9 +222,8 @@ static json_t *find_last_change(struct history *history, const struct denial *de
         if (error.code == LAPSE_INVALID_ARGUMENT) /* No grant can have an invalid subject or resource. */
             return NULL;
         history->is_unavailable = true;
-        fputs("lapse: cannot read the audit log, so earlier grants are missing from this output: ", stderr);
-        output_text(stderr, error.message);
-        fputc('\n', stderr);
+        output_escaped(stderr, "lapse: cannot read the audit log, so earlier grants are missing from this output: %s\n",
+                       error.message);
         return NULL;
     }
     for (size_t i = 0; i < page.n_records && event == NULL; i++) {
@@ -256,9 +255,7 @@ static void print_cause(struct history *history, const struct denial *denial, co
     } else if (strcmp(verdict, "OTHER_RESOURCE") == 0 || (strcmp(verdict, "NOT_ACTIVE") == 0 && *grant_id == '\0')) {
         fputs(reason_text("NO_GRANT"), out);
     } else {
-        output_text(out, reason_text(verdict));
-        fputs(*grant_id != '\0' ? "; grant " : "", out);
-        output_text(out, grant_id);
+        output_escaped(out, "%s%s%s", reason_text(verdict), *grant_id != '\0' ? "; grant " : "", grant_id);
     }
     json_decref(event);
 }
@@ -285,22 +282,14 @@ static void print_refusal(struct history *history, const struct refusal_row *row
     const struct denial denial = {refusal->subject, refusal->resource, refusal->action,
                                   min_i64(max_i64(at_ms, refusal->first_ms), refusal->last_ms)};
     print_when(out, refusal, history->now_ms);
-    if (*refusal->point != '\0') {
-        fputs(" by enforcement point ", out);
-        output_text(out, refusal->point);
-    } else {
-        fprintf(out, " by node %" PRIu64 ", call ", row->node_id);
-        output_text(out, *refusal->call == '\0' ? "-" : refusal->call);
-    }
-    if (*refusal->resource != '\0') {
-        fputs("\n  what: ", out);
-        output_text(out, refusal->resource);
-        fputs(", ", out);
-        output_text(out, refusal->action);
-        fputs(", for ", out);
-        output_text(out, refusal->subject);
-    }
-    fputs("\n  why:  ", out);
+    if (*refusal->point != '\0')
+        output_escaped(out, " by enforcement point %s\n", refusal->point);
+    else
+        output_escaped(out, " by node %" PRIu64 ", call %s\n", row->node_id,
+                       *refusal->call == '\0' ? "-" : refusal->call);
+    if (*refusal->resource != '\0')
+        output_escaped(out, "  what: %s, %s, for %s\n", refusal->resource, refusal->action, refusal->subject);
+    fputs("  why:  ", out);
     if (*refusal->message != '\0')
         output_text(out, refusal->message);
     else
