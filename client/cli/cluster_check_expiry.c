@@ -5,14 +5,12 @@
 #include "base/minmax.h"
 #include "client/cli/cluster_check.h"
 #include "client/cli/lists.h"
-#include "client/lib/text/value.h"
 
 static void list_certificate(struct cluster_check *check, const char *what, int64_t expires_ms)
 {
-    char when[96];
-    value_format_time(expires_ms, check->best->status.wall_ms, when, sizeof when);
     if (cluster_check_passes(check))
-        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%s expires %s", what, when);
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "%s expires %s", what,
+                             output_time(expires_ms, check->best->status.wall_ms).text);
 }
 
 static void list_certificates(struct cluster_check *check)
@@ -43,16 +41,16 @@ static lapse_result list_role(void *arg, const void *item, int64_t now_ms, struc
 {
     struct cluster_check *check = arg;
     const struct lapse_role_expiry *expiry = item;
-    char when[96], roles[64] = "";
+    char roles[64] = "";
     (void)error;
     if (!expiry->short_lived)
         return lapse_ok();
     for (size_t i = 0; i < expiry->n_roles; i++)
         cstr_append(roles, sizeof roles, "%s%s", i == 0 ? "" : ", ", expiry->roles[i]);
-    value_format_time(expiry->expires_ms, now_ms, when, sizeof when);
     cluster_check_set_target(check, "role", "%s", expiry->member);
     if (cluster_check_passes(check))
-        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "the assignment of %s expires %s", roles, when);
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "the assignment of %s expires %s", roles,
+                             output_time(expiry->expires_ms, now_ms).text);
     return lapse_ok();
 }
 

@@ -15,9 +15,9 @@
 #include "client/cli/executable.h"
 #include "client/cli/deny_review.h"
 #include "client/cli/login/login_call.h"
+#include "client/cli/output.h"
 #include "client/cli/policy/yaml_tree.h"
 #include "client/lib/api.h"
-#include "client/lib/text/value.h"
 #include "net/http_client.h"
 
 #define URL_SIZE 400
@@ -259,15 +259,14 @@ static void download_backup(struct cluster_check *check)
 void cluster_check_backup(struct cluster_check *check)
 {
     int64_t last_ms = 0, now_ms = check->best->status.time_ms;
-    char when[96];
     cluster_check_set_target(check, "backup", "%s", "");
     download_backup(check);
     /* Each completed backup is reported to only one node, so use the newest time of any node. */
     for (size_t i = 0; i < check->n_nodes; i++)
         last_ms = max_i64(last_ms, check->nodes[i].status.last_backup_ms);
-    value_format_time(last_ms, now_ms, when, sizeof when);
     if (cluster_check_passes(check) && last_ms != 0)
-        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "the newest stored backup: %s", when);
+        cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "the newest stored backup: %s",
+                             output_time(last_ms, now_ms).text);
 }
 
 /* --- Prometheus --------------------------------------------------------------------------------------------------- */

@@ -6,7 +6,6 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/lib/text/value.h"
 #include "proto/command/exposure.h"
 
 /* Maximum number of subjects that a row names. */
@@ -59,7 +58,7 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
 {
     const char *remedy = find_remedy(exposure);
     const char *check = "verify";
-    char time[96], wait[128] = "", selector[LIMIT_POINT_ID + 32];
+    char wait[128] = "", selector[LIMIT_POINT_ID + 32];
     (void)snprintf(selector, sizeof selector, "%" PRIu64, exposure->id);
     /* An absent point's exposure also covers other users' grants, which an attestation by ID resolves too. */
     if (exposure->kind == LAPSE_EXPOSURE_ABSENT && exposure->widened) {
@@ -68,10 +67,8 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
         check = "verify that a subject has no session or role from this point";
         (void)snprintf(selector, sizeof selector, "--point %s --subject PRINCIPAL", exposure->point);
     }
-    if (exposure->attest_ms != 0) {
-        value_format_time(exposure->attest_ms, now_ms, time, sizeof time);
-        (void)snprintf(wait, sizeof wait, "wait until %s", time);
-    }
+    if (exposure->attest_ms != 0)
+        (void)snprintf(wait, sizeof wait, "wait until %s", output_time(exposure->attest_ms, now_ms).text);
     if (exposure->kind == LAPSE_EXPOSURE_CHECK_ONLY)
         output_table_strings(
             table, "close the sessions at the resource; this applies until an hour after a grant's end", NULL);
@@ -85,8 +82,6 @@ static void add_exposure(struct output_table *table, const void *item, int64_t n
 {
     const struct lapse_exposure *exposure = item;
     const struct lapse_unverified_session *session = &exposure->session;
-    char since[96];
-    value_format_time(exposure->since_ms, now_ms, since, sizeof since);
     output_table_cell(table, "%" PRIu64, exposure->id);
     output_table_strings(table, lapse_exposure_kind_name(exposure->kind),
                          *exposure->point != '\0'       ? exposure->point
@@ -94,7 +89,7 @@ static void add_exposure(struct output_table *table, const void *item, int64_t n
                                                         : "any",
                          *session->resource != '\0' ? session->resource : exposure->scope, NULL);
     add_subjects(table, exposure);
-    output_table_strings(table, since, NULL);
+    output_table_strings(table, output_time(exposure->since_ms, now_ms).text, NULL);
     output_table_cell(table, "%s%s%s", session->description, *session->description == '\0' ? "" : ": ",
                       exposure->reason);
     add_remedy(table, exposure, now_ms);

@@ -5,7 +5,6 @@
 #include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/output.h"
-#include "client/lib/text/value.h"
 
 /* The predicate of a state that is not final follows "is" or "was". */
 static const struct {
@@ -59,7 +58,6 @@ bool inactive_grant_from_event(const json_t *event, struct inactive_grant *inact
 
 void inactive_grant_print(FILE *out, const struct inactive_grant *inactive, int64_t now_ms)
 {
-    char when[96];
     CHECK(is_inactive(inactive->state));
     output_escaped(out, "%s %s", clauses[inactive->state].noun, inactive->id);
     if (!lapse_grant_state_is_terminal(inactive->state))
@@ -67,10 +65,8 @@ void inactive_grant_print(FILE *out, const struct inactive_grant *inactive, int6
     fprintf(out, " %s", clauses[inactive->state].predicate);
     if (*inactive->ended_by != '\0')
         output_escaped(out, " by %s", inactive->ended_by);
-    if (inactive->ended_ms != 0) {
-        value_format_time(inactive->ended_ms, now_ms, when, sizeof when);
-        fprintf(out, " at %s", when);
-    }
+    if (inactive->ended_ms != 0)
+        fprintf(out, " at %s", output_time(inactive->ended_ms, now_ms).text);
     if (*inactive->reason != '\0')
         output_escaped(out, ": %s", inactive->reason);
 }

@@ -127,13 +127,17 @@ void output_line(FILE *out, const char *name, const char *text)
     output_escaped(out, "  %-16s%s\n", name, text);
 }
 
+struct output_time output_time(int64_t time_ms, int64_t now_ms)
+{
+    struct output_time formatted;
+    value_format_time(time_ms, now_ms, formatted.text, sizeof formatted.text);
+    return formatted;
+}
+
 void output_line_time(FILE *out, const char *name, int64_t time_ms, int64_t now_ms)
 {
-    char text[96];
-    if (time_ms == 0)
-        return;
-    value_format_time(time_ms, now_ms, text, sizeof text);
-    output_line(out, name, text);
+    if (time_ms != 0)
+        output_line(out, name, output_time(time_ms, now_ms).text);
 }
 
 static void print_list_line(FILE *out, const char *name, const char *const *words, size_t n)
@@ -147,10 +151,9 @@ static void print_approvals(FILE *out, const struct lapse_grant *grant, int64_t 
 {
     for (size_t i = 0; i < grant->n_approvals; i++) {
         const struct lapse_approval *approval = &grant->approvals[i];
-        char when[96], text[2048];
-        value_format_time(approval->time_ms, now_ms, when, sizeof when);
-        snprintf(text, sizeof text, "%s, %s%s%s", approval->approver, when, *approval->comment == '\0' ? "" : ": ",
-                 approval->comment);
+        char text[2048];
+        snprintf(text, sizeof text, "%s, %s%s%s", approval->approver, output_time(approval->time_ms, now_ms).text,
+                 *approval->comment == '\0' ? "" : ": ", approval->comment);
         output_line(out, "approved by", text);
     }
 }

@@ -25,6 +25,12 @@ json_t *output_response_json(const struct codec_message *message, const void *ob
 /* Prints a document in the format given by --format (DOCUMENT_FLAG) and --output. Releases `document`. */
 void output_document(const struct cli *cli, json_t *document, layout_builder build);
 
+struct output_time {
+    char text[96];
+};
+/* Returns the result of value_format_time, for use as an argument: `output_time(time_ms, now_ms).text`. */
+struct output_time output_time(int64_t time_ms, int64_t now_ms);
+
 /* Prints one field of a grant or task, with its name. Prints nothing if the value is empty or 0. */
 void output_line(FILE *out, const char *name, const char *text);
 void output_line_time(FILE *out, const char *name, int64_t time_ms, int64_t now_ms);

@@ -11,7 +11,6 @@
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/cli/side_effects.h"
-#include "client/lib/text/value.h"
 #include "client/rpc.h"
 
 #define ACCOUNT_SIZE (LIMIT_OBJECT_NAME + 1)
@@ -27,10 +26,8 @@ static void add_account(struct output_table *table, const void *item, int64_t no
     const char *origin = account->key.len > 0                           ? "expected"
                          : (size_t)account->origin < ARRAY_LEN(origins) ? origins[account->origin]
                                                                         : "";
-    char seen[96] = "never";
-    if (account->confirmed_ms != 0)
-        value_format_time(account->confirmed_ms, now_ms, seen, sizeof seen);
-    output_table_strings(table, account->person, account->issuer, account->id, account->external_name, seen, origin,
+    output_table_strings(table, account->person, account->issuer, account->id, account->external_name,
+                         account->confirmed_ms == 0 ? "never" : output_time(account->confirmed_ms, now_ms).text, origin,
                          NULL);
 }
 

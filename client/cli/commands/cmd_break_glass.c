@@ -3,18 +3,15 @@
 
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
-#include "client/lib/text/value.h"
 #include "client/rpc.h"
 
 static void add_row(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_review *review = item;
-    char opened[96], due[96];
-    value_format_time(review->opened_ms, now_ms, opened, sizeof opened);
-    value_format_time(review->due_ms, now_ms, due, sizeof due);
     output_table_strings(table, review->name, review->overdue ? "OVERDUE" : "OPEN", review->requester, review->subject,
-                         review->resource, opened, due, *review->reviewers == '\0' ? "any approver" : review->reviewers,
-                         review->justification, NULL);
+                         review->resource, output_time(review->opened_ms, now_ms).text,
+                         output_time(review->due_ms, now_ms).text,
+                         *review->reviewers == '\0' ? "any approver" : review->reviewers, review->justification, NULL);
 }
 
 static bool is_overdue(const void *arg, const void *item)

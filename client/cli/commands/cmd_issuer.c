@@ -12,7 +12,6 @@
 #include "client/cli/lists.h"
 #include "client/cli/policy/issuer_yaml.h"
 #include "client/cli/side_effects.h"
-#include "client/lib/text/value.h"
 #include "client/rpc.h"
 #include "proto/api/claims.h"
 
@@ -125,11 +124,9 @@ static int cmd_issuer_remove(struct cli *cli)
 static void add_issuer(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_issuer *issuer = item;
-    char applied[96];
-    value_format_time(issuer->applied_ms, now_ms, applied, sizeof applied);
     output_table_strings(table, issuer->name, issuer->url, issuer->n_workloads > 0 ? "workloads" : "people", NULL);
     output_table_cell(table, "%" PRIu64, issuer->version);
-    output_table_strings(table, applied, issuer->applied_by, NULL);
+    output_table_strings(table, output_time(issuer->applied_ms, now_ms).text, issuer->applied_by, NULL);
 }
 
 static int cmd_issuer_list(struct cli *cli)

@@ -8,7 +8,6 @@
 #include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
-#include "client/lib/text/value.h"
 #include "client/rpc.h"
 
 static int show_settings(struct cli *cli)
@@ -36,11 +35,10 @@ static int show_settings(struct cli *cli)
 static void add_hold(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_hold *hold = item;
-    char people[16], since[96];
+    char people[16];
     snprintf(people, sizeof people, "%" PRIu32, hold->people);
-    value_format_time(hold->opened_ms, now_ms, since, sizeof since);
-    output_table_strings(table, hold->name, hold->kind == LAPSE_HOLD_MOVERS ? "movers" : "leavers", people, since,
-                         hold->reason, NULL);
+    output_table_strings(table, hold->name, hold->kind == LAPSE_HOLD_MOVERS ? "movers" : "leavers", people,
+                         output_time(hold->opened_ms, now_ms).text, hold->reason, NULL);
 }
 
 static int show_holds(struct cli *cli)
@@ -54,11 +52,10 @@ static int show_holds(struct cli *cli)
 static void add_person(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_held_person *person = item;
-    char grants[16], since[96];
+    char grants[16];
     snprintf(grants, sizeof grants, "%" PRIu32, person->grants);
-    value_format_time(person->since_ms, now_ms, since, sizeof since);
-    output_table_strings(table, person->person, grants, person->grant_id, person->resource, since, person->reason,
-                         NULL);
+    output_table_strings(table, person->person, grants, person->grant_id, person->resource,
+                         output_time(person->since_ms, now_ms).text, person->reason, NULL);
 }
 
 static int cmd_show(struct cli *cli)

@@ -9,7 +9,6 @@
 #include "client/cli/known_name.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
-#include "client/lib/text/value.h"
 #include "client/rpc.h"
 
 /* --- logout ------------------------------------------------------------------------------------------------------- */
@@ -117,11 +116,10 @@ static int cmd_logout(struct cli *cli)
 static void add_login(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_login *login = item;
-    char since[96], until[96], groups[512];
-    value_format_time(login->started_ms, now_ms, since, sizeof since);
-    value_format_time(login->until_ms, now_ms, until, sizeof until);
+    char groups[512];
     output_join(login->groups, login->n_groups, " ", groups, sizeof groups);
-    output_table_strings(table, login->subject, since, until, login->issuer, groups, NULL);
+    output_table_strings(table, login->subject, output_time(login->started_ms, now_ms).text,
+                         output_time(login->until_ms, now_ms).text, login->issuer, groups, NULL);
 }
 
 static int cmd_logins(struct cli *cli)

@@ -11,7 +11,6 @@
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/passphrase.h"
-#include "client/lib/text/value.h"
 #include "net/pki/recovery_key.h"
 
 /* Signs the new epoch, and checks the signature with the cluster's recovery key. */
@@ -101,14 +100,12 @@ static int cmd_open(struct cli *cli)
     struct lapse_error error;
     if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
         return cli_fail(&error);
-    if (status.epoch_start.epoch != 0 && cli_output(cli) != CLI_JSON) {
-        char restored_at[96];
-        value_format_time(status.epoch_start.time_ms, status.time_ms, restored_at, sizeof restored_at);
+    if (status.epoch_start.epoch != 0 && cli_output(cli) != CLI_JSON)
         fprintf(cli->out,
                 "%s was restored from revision %" PRIu64 " at %s.\nLive grants and requests: %" PRIu64
                 ". Changes after that revision are not in the restored cluster.\n",
-                status.cluster, status.epoch_start.revision, restored_at, status.live_grants);
-    }
+                status.cluster, status.epoch_start.revision,
+                output_time(status.epoch_start.time_ms, status.time_ms).text, status.live_grants);
     bool opens = lapse_is_ok(check_preconditions(cli, &status, &error));
     int code = CLI_OK;
     if (status.epoch_start.epoch != 0 && (status.epoch_start.opened_ms == 0 || cli_given(cli, "export")))

@@ -42,25 +42,22 @@ static int cmd_get(struct cli *cli)
 static void add_row(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_grant *grant = item;
-    char deadline[96];
-    value_format_time(lapse_grant_state_is_terminal(grant->state) ? grant->ended_ms : grant->deadline_ms, now_ms,
-                      deadline, sizeof deadline);
+    const int64_t end_ms = lapse_grant_state_is_terminal(grant->state) ? grant->ended_ms : grant->deadline_ms;
     output_table_strings(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource, NULL);
     output_table_words(table, grant->actions, grant->n_actions, "");
-    output_table_strings(table, output_awaits_login(grant) ? "starts at the subject's first login" : deadline, NULL);
+    output_table_strings(
+        table, output_awaits_login(grant) ? "starts at the subject's first login" : output_time(end_ms, now_ms).text,
+        NULL);
 }
 
 static void add_pending_row(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_grant *grant = item;
     char duration[96], age[32], approvals[96];
-    if (grant->duration_ms > 0) {
+    if (grant->duration_ms > 0)
         duration_format(grant->duration_ms, duration, sizeof duration);
-    } else {
-        char deadline[64];
-        value_format_time(grant->deadline_ms, now_ms, deadline, sizeof deadline);
-        (void)snprintf(duration, sizeof duration, "until %s", deadline);
-    }
+    else
+        (void)snprintf(duration, sizeof duration, "until %.64s", output_time(grant->deadline_ms, now_ms).text);
     duration_format(now_ms > grant->requested_ms ? (now_ms - grant->requested_ms) / 1000 * 1000 : 0, age, sizeof age);
     (void)snprintf(approvals, sizeof approvals, "%zu of %zu%s", grant->n_approvals, output_approvals_needed(grant),
                    output_awaits_login(grant) ? ", starts at the subject's first login" : "");

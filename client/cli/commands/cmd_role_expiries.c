@@ -5,7 +5,6 @@
 #include "base/check.h"
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
-#include "client/lib/text/value.h"
 #include "client/rpc.h"
 #include "proto/command/event.h"
 #include "proto/policy/eligibility.h"
@@ -37,16 +36,15 @@ static lapse_result add_role_expiry(void *arg, const void *item, int64_t now_ms,
     const struct listing *listing = arg;
     const struct lapse_role_expiry *expiry = item;
     const struct lapse_campaign *campaigns = listing->campaigns.campaigns, *first = NULL;
-    char time[96];
     (void)error;
     for (size_t i = 0; i < listing->campaigns.n_campaigns; i++)
         if (campaigns[i].due_ms < (first != NULL ? first->due_ms : expiry->expires_ms) &&
             waits_for(&campaigns[i], expiry))
             first = &campaigns[i];
-    value_format_time(first != NULL ? first->due_ms : expiry->expires_ms, now_ms, time, sizeof time);
+    const int64_t until_ms = first != NULL ? first->due_ms : expiry->expires_ms;
     output_table_strings(listing->table, expiry->member, NULL);
     output_table_words(listing->table, expiry->roles, expiry->n_roles, "");
-    output_table_strings(listing->table, expiry->owner, time, expiry->set_by, NULL);
+    output_table_strings(listing->table, expiry->owner, output_time(until_ms, now_ms).text, expiry->set_by, NULL);
     if (expiry->kept_until_ms != 0)
         output_table_strings(listing->table, "EXPIRED: kept to prevent a lockout", NULL);
     else if (first != NULL)

@@ -12,12 +12,10 @@
 #include "client/cli/lists.h"
 #include "client/cli/output.h"
 #include "client/cli/side_effects.h"
-#include "client/lib/text/value.h"
 
 /* This prefix lets secret scanners recognize a token. */
 #define TOKEN_PREFIX "lapse_scim_"
 #define TOKEN_BYTES 32
-#define TIME_SIZE 96
 
 /* --- add, rotate, remove ------------------------------------------------------------------------------------------ */
 
@@ -77,12 +75,9 @@ static int cmd_scim_remove(struct cli *cli)
 static void add_scim_client(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_scim_client *sender = item;
-    char since[TIME_SIZE] = "being removed", until[TIME_SIZE] = "";
-    if (!sender->removed)
-        value_format_time(sender->put_ms, now_ms, since, sizeof since);
-    if (sender->old_until_ms > now_ms)
-        value_format_time(sender->old_until_ms, now_ms, until, sizeof until);
-    output_table_strings(table, sender->name, sender->issuer, since, sender->put_by, until, NULL);
+    output_table_strings(table, sender->name, sender->issuer,
+                         sender->removed ? "being removed" : output_time(sender->put_ms, now_ms).text, sender->put_by,
+                         sender->old_until_ms > now_ms ? output_time(sender->old_until_ms, now_ms).text : "", NULL);
 }
 
 static int cmd_scim_list(struct cli *cli)
@@ -108,11 +103,9 @@ static const char *state_of(const struct lapse_leaver *leaver)
 static void add_leaver(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_leaver *leaver = item;
-    char since[TIME_SIZE], retires[TIME_SIZE];
-    value_format_time(leaver->since_ms, now_ms, since, sizeof since);
-    value_format_time(leaver->retires_ms, now_ms, retires, sizeof retires);
     output_table_strings(table, leaver->person[0] != '\0' ? leaver->person : "-", state_of(leaver), leaver->issuer,
-                         leaver->id, leaver->external_name, since, retires, NULL);
+                         leaver->id, leaver->external_name, output_time(leaver->since_ms, now_ms).text,
+                         output_time(leaver->retires_ms, now_ms).text, NULL);
 }
 
 static int cmd_scim_leavers(struct cli *cli)

@@ -12,10 +12,9 @@
 static void add_session(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_session *session = item;
-    char id[CLI_ID_HEX_SIZE], since[96];
-    value_format_time(session->started_ms, now_ms, since, sizeof since);
-    output_table_strings(table, cli_id_hex(session->id, id), session->subject, session->resource, session->point, since,
-                         session->grant_id, session->description, NULL);
+    char id[CLI_ID_HEX_SIZE];
+    output_table_strings(table, cli_id_hex(session->id, id), session->subject, session->resource, session->point,
+                         output_time(session->started_ms, now_ms).text, session->grant_id, session->description, NULL);
 }
 
 static int cmd_sessions(struct cli *cli)

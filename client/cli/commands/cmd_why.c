@@ -19,7 +19,6 @@
 #include "client/cli/inactive_grant.h"
 #include "client/cli/output.h"
 #include "client/lib/link.h"
-#include "client/lib/text/value.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
 
@@ -264,12 +263,11 @@ static void print_cause(struct history *history, const struct denial *denial, co
 
 static void print_when(FILE *out, const struct lapse_refusal *refusal, int64_t now_ms)
 {
-    char first[96], last[96];
-    value_format_time(refusal->first_ms, now_ms, first, sizeof first);
-    value_format_time(refusal->last_ms, now_ms, last, sizeof last);
-    if (strcmp(first, last) != 0)
-        fprintf(out, "%s to ", first);
-    fprintf(out, "%s: refused", last);
+    const struct output_time first = output_time(refusal->first_ms, now_ms),
+                             last = output_time(refusal->last_ms, now_ms);
+    if (strcmp(first.text, last.text) != 0)
+        fprintf(out, "%s to ", first.text);
+    fprintf(out, "%s: refused", last.text);
     if (refusal->count > 1)
         fprintf(out, " %" PRIu64 " times", refusal->count);
 }
