@@ -255,9 +255,9 @@ static void on_reload(uv_async_t *reload)
 
 static lapse_result open_edge(struct node *node, uint32_t i, struct lapse_error *error)
 {
-    static const edge_service services[] = {
-        service_grants_methods, service_watch_methods,      service_enforcement_methods, service_cluster_methods,
-        service_points_methods, service_governance_methods, service_audit_methods,       service_second_stream_methods};
+    static const struct edge_service *const services[] = {&service_grants,  &service_watch,        &service_enforcement,
+                                                          &service_cluster, &service_points,       &service_governance,
+                                                          &service_audit,   &service_second_stream};
     struct node_edge *edge = &node->edges[i];
     const struct edge_options options = {.config = &node->config,
                                          .core = node->core,

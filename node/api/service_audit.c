@@ -437,13 +437,10 @@ static void on_close(struct grpc_call *grpc)
      .data = (void *)(spec_),                                                                                          \
      .flag = METADATA_STALE}
 
-const struct grpc_method *service_audit_methods(size_t *n)
-{
-    static const struct audit_method query = {AUDIT_QUERY, parse_query_request}, tail = {AUDIT_TAIL, parse_tail},
-                                     evidence = {AUDIT_EVIDENCE, parse_evidence}, head = {AUDIT_HEAD, parse_head};
-    static const struct grpc_method methods[] = {
-        AUDIT_METHOD("Query", &query, false), AUDIT_METHOD("Tail", &tail, true),
-        AUDIT_METHOD("Evidence", &evidence, true), AUDIT_METHOD("Head", &head, false)};
-    *n = ARRAY_LEN(methods);
-    return methods;
-}
+static const struct audit_method query = {AUDIT_QUERY, parse_query_request}, tail = {AUDIT_TAIL, parse_tail},
+                                 evidence = {AUDIT_EVIDENCE, parse_evidence}, head = {AUDIT_HEAD, parse_head};
+static const struct grpc_method methods[] = {AUDIT_METHOD("Query", &query, false), AUDIT_METHOD("Tail", &tail, true),
+                                             AUDIT_METHOD("Evidence", &evidence, true),
+                                             AUDIT_METHOD("Head", &head, false)};
+
+const struct edge_service service_audit = {methods, ARRAY_LEN(methods)};

@@ -257,8 +257,4 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/Upgrade", UpgradeRequest, CORE_UPGRADE, prepare_upgrade, .is_strict = true),
 };
 
-const struct grpc_method *service_cluster_methods(size_t *n)
-{
-    *n = ARRAY_LEN(methods);
-    return methods;
-}
+const struct edge_service service_cluster = {methods, ARRAY_LEN(methods)};

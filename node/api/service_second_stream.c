@@ -296,14 +296,11 @@ static void on_close(struct grpc_call *grpc)
         subscription_closed(&stream->subscription);
 }
 
-const struct grpc_method *service_second_stream_methods(size_t *n)
-{
-    static const struct grpc_method methods[] = {{.path = "/lapse.v1.Enforcement/OpenSecondStream",
-                                                  .client_streams = true,
-                                                  .on_message = on_message,
-                                                  .on_half_close = on_half_close,
-                                                  .on_writable = on_writable,
-                                                  .on_close = on_close}};
-    *n = ARRAY_LEN(methods);
-    return methods;
-}
+static const struct grpc_method methods[] = {{.path = "/lapse.v1.Enforcement/OpenSecondStream",
+                                              .client_streams = true,
+                                              .on_message = on_message,
+                                              .on_half_close = on_half_close,
+                                              .on_writable = on_writable,
+                                              .on_close = on_close}};
+
+const struct edge_service service_second_stream = {methods, ARRAY_LEN(methods)};

@@ -155,13 +155,10 @@ static void on_close(struct grpc_call *grpc)
     subscription_closed(&watch->subscription);
 }
 
-const struct grpc_method *service_watch_methods(size_t *n)
-{
-    static const struct grpc_method methods[] = {{.path = "/lapse.v1.Grants/Watch",
-                                                  .server_streams = true,
-                                                  .on_message = on_message,
-                                                  .on_writable = on_writable,
-                                                  .on_close = on_close}};
-    *n = ARRAY_LEN(methods);
-    return methods;
-}
+static const struct grpc_method methods[] = {{.path = "/lapse.v1.Grants/Watch",
+                                              .server_streams = true,
+                                              .on_message = on_message,
+                                              .on_writable = on_writable,
+                                              .on_close = on_close}};
+
+const struct edge_service service_watch = {methods, ARRAY_LEN(methods)};

@@ -334,14 +334,11 @@ static void add_methods(struct edge *edge, const struct grpc_method *methods, si
     edge->n_methods += n;
 }
 
-static void collect_methods(struct edge *edge, const edge_service *services, size_t n_services)
+static void collect_methods(struct edge *edge, const struct edge_service *const *services, size_t n_services)
 {
     struct grpc_method health[HEALTH_METHODS];
-    for (size_t i = 0; i < n_services; i++) {
-        size_t n = 0;
-        const struct grpc_method *methods = services[i](&n);
-        add_methods(edge, methods, n);
-    }
+    for (size_t i = 0; i < n_services; i++)
+        add_methods(edge, services[i]->methods, services[i]->n_methods);
     edge->health = health_new(edge->loop);
     health_methods(edge->health, health);
     add_methods(edge, health, HEALTH_METHODS);

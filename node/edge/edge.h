@@ -15,8 +15,10 @@
 
 struct edge;
 
-/* Returns a service's table of methods, and sets `*n` to its length. */
-typedef const struct grpc_method *(*edge_service)(size_t *n);
+struct edge_service {
+    const struct grpc_method *methods;
+    size_t n_methods;
+};
 
 struct edge_options {
     const struct config *config;
@@ -25,7 +27,7 @@ struct edge_options {
     struct admission *admission;
     uint16_t port; /* 0 selects any free port. */
     enum tls_port use;
-    const edge_service *services; /* In addition to health, standby and reflection. */
+    const struct edge_service *const *services; /* In addition to health, standby and reflection. */
     size_t n_services;
 };
 

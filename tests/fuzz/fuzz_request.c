@@ -168,12 +168,12 @@ static void check_snapshot(void)
 
 static const struct unary_method *find_unary_method(const char *path)
 {
-    static const struct grpc_method *(*const services[])(size_t *n) = {
-        service_grants_methods, service_cluster_methods, service_points_methods, service_governance_methods};
-    for (size_t i = 0, n; i < ARRAY_LEN(services); i++)
-        for (const struct grpc_method *method = services[i](&n); n > 0; method++, n--)
-            if (strcmp(method->path, path) == 0)
-                return method->data;
+    static const struct edge_service *const services[] = {&service_grants, &service_cluster, &service_points,
+                                                          &service_governance};
+    for (size_t i = 0; i < ARRAY_LEN(services); i++)
+        for (size_t k = 0; k < services[i]->n_methods; k++)
+            if (strcmp(services[i]->methods[k].path, path) == 0)
+                return services[i]->methods[k].data;
     return NULL;
 }
 

@@ -5,8 +5,10 @@
 #include "proto/lapse/v1/cluster.pb.h"
 #include "tests/next/next.h"
 
-const struct grpc_method *__real_service_cluster_methods(size_t *n);
-const struct grpc_method *__wrap_service_cluster_methods(size_t *n);
+lapse_result __real_edge_open(uv_loop_t *loop, const struct edge_options *options, struct edge **edge,
+                              struct lapse_error *error);
+lapse_result __wrap_edge_open(uv_loop_t *loop, const struct edge_options *options, struct edge **edge,
+                              struct lapse_error *error);
 const struct schema_method *__real_schema_find_method(struct slice path);
 const struct schema_method *__wrap_schema_find_method(struct slice path);
 
@@ -19,15 +21,17 @@ static lapse_result prepare_note(const struct unary_request *request, struct cor
 
 static const struct grpc_method note = UNARY_METHOD("/lapse.v1.Cluster/Note", StatusRequest, CORE_COMMIT, prepare_note);
 
-const struct grpc_method *__wrap_service_cluster_methods(size_t *n)
+lapse_result __wrap_edge_open(uv_loop_t *loop, const struct edge_options *options, struct edge **edge,
+                              struct lapse_error *error)
 {
-    static struct grpc_method methods[64];
-    const struct grpc_method *released = __real_service_cluster_methods(n);
-    CHECK(*n < ARRAY_LEN(methods));
-    for (size_t i = 0; i < *n; i++)
-        methods[i] = released[i];
-    methods[(*n)++] = note;
-    return methods;
+    const struct edge_service *services[16] = {&(struct edge_service){&note, 1}};
+    struct edge_options extended = *options;
+    CHECK(options->n_services < ARRAY_LEN(services));
+    for (size_t i = 0; i < options->n_services; i++)
+        services[i + 1] = options->services[i];
+    extended.services = services;
+    extended.n_services++;
+    return __real_edge_open(loop, &extended, edge, error);
 }
 
 /* The edge normalizes each write by its schema. Cluster.Note has the request type of Cluster.Status. */

@@ -415,7 +415,6 @@ void fixture_begin(void)
     static struct config config = {
         .node_id = 3, .lease_ms_max = 15000, .has_second_streams = true, .standby_connections = 1};
     struct stream *a = NULL, *b = NULL;
-    size_t n = 0;
     f = (struct fixture){.now_ms = 5000000, .registered_revision = 50};
     f.ring = ring_new(64, 1 << 20);
     ring_reset(f.ring, EPOCH, 100, NULL);
@@ -436,8 +435,8 @@ void fixture_begin(void)
     server.entry = admission_enter(f.edge.admission, point_peer.principal);
     stream_pair(&loop, &point_peer, &node_peer, 0, &a, &b);
     static struct grpc_method methods[2];
-    methods[0] = *service_enforcement_methods(&n);
-    methods[1] = *service_second_stream_methods(&n);
+    methods[0] = service_enforcement.methods[0];
+    methods[1] = service_second_stream.methods[0];
     (void)grpc_serve(&loop, b, methods, ARRAY_LEN(methods), NULL, &server_handler, &server);
     f.transport = a;
     channel = grpc_channel_new(&loop, a, &options, &client_handler, NULL);

@@ -284,7 +284,6 @@ static void setup(void)
                                                    .connections_per_principal = 1000,
                                                    .calls_per_principal = 1000,
                                                    .requests_per_second = 10000};
-    size_t n = 0;
     CHECK(uv_loop_init(&f.loop) == 0);
     turns_init(&f.turns);
     f.edge = (struct edge){.loop = &f.loop, .turns = &f.turns, .config = &config, .admission = admission_new(&limits)};
@@ -292,9 +291,8 @@ static void setup(void)
     ring_reset(f.ring, EPOCH, FIRST, NULL);
     mailbox_init(&f.edge.mailbox, &f.loop, 1024, METRIC_EDGE_MAIL);
     subscription_scheduler_open(&f.edge);
-    const struct grpc_method *methods = service_watch_methods(&n);
     for (int i = 0; i < WATCHES; i++)
-        begin_connection(&f.watchers[i], methods, n);
+        begin_connection(&f.watchers[i], service_watch.methods, service_watch.n_methods);
     begin_connection(&f.asker, &question, 1);
     run_iterations(10);
     for (int i = 0; i < WATCHES; i++)
