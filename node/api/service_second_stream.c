@@ -222,7 +222,6 @@ static lapse_result init_stream(struct second_stream *stream, struct grpc_call *
     const int64_t now_ms = clock_boot_ms();
     h2_budget_init(&stream->messages, LIMIT_POINT_MESSAGES_PER_SECOND, LIMIT_POINT_MESSAGES_PER_SECOND, now_ms);
     h2_budget_init(&stream->kibibytes, LIMIT_SECOND_STREAM_KIB, LIMIT_SECOND_STREAM_KIB, now_ms);
-    grpc_call_set_data(grpc, stream);
     return subscription_init(&stream->subscription, grpc, CORE_SECOND_STREAM_OPEN, &subscription_handler, error);
 }
 
@@ -254,17 +253,15 @@ static lapse_result forward_confirmation(struct second_stream *stream, uint64_t 
 
 static void on_message(struct grpc_call *grpc, struct slice bytes)
 {
-    struct second_stream *stream = grpc_call_data(grpc);
-    const bool is_first = stream == NULL;
+    const bool is_first = grpc_call_data(grpc) == NULL;
+    struct second_stream *stream = is_first ? mem_calloc(1, sizeof *stream) : stream_of(grpc_call_data(grpc));
     lapse_v1_SecondStreamRequest request;
     struct lapse_error error;
     lapse_result result = lapse_ok();
-    if (is_first) {
-        stream = mem_calloc(1, sizeof *stream);
+    if (is_first)
         result = init_stream(stream, grpc, &error);
-    } else if (stream->subscription.stage == SUBSCRIPTION_ENDED) {
+    else if (stream->subscription.stage == SUBSCRIPTION_ENDED)
         return;
-    }
     if (lapse_is_ok(result))
         result = proto_decode(lapse_v1_SecondStreamRequest_fields, bytes, &request, &error);
     if (lapse_is_ok(result))
@@ -276,31 +273,18 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
 
 static void on_half_close(struct grpc_call *grpc)
 {
-    struct second_stream *stream = grpc_call_data(grpc);
-    if (stream == NULL)
+    struct subscription *subscription = grpc_call_data(grpc);
+    if (subscription == NULL)
         grpc_call_finish(grpc, LAPSE_INVALID_ARGUMENT, "the first message must name the instance and its position");
     else
-        subscription_end(&stream->subscription, LAPSE_OK, NULL);
-}
-
-static void on_writable(struct grpc_call *grpc)
-{
-    struct second_stream *stream = grpc_call_data(grpc);
-    subscription_writable(&stream->subscription);
-}
-
-static void on_close(struct grpc_call *grpc)
-{
-    struct second_stream *stream = grpc_call_data(grpc);
-    if (stream != NULL)
-        subscription_closed(&stream->subscription);
+        subscription_end(subscription, LAPSE_OK, NULL);
 }
 
 static const struct grpc_method methods[] = {{.path = "/lapse.v1.Enforcement/OpenSecondStream",
                                               .client_streams = true,
                                               .on_message = on_message,
                                               .on_half_close = on_half_close,
-                                              .on_writable = on_writable,
-                                              .on_close = on_close}};
+                                              .on_writable = subscription_on_writable,
+                                              .on_close = subscription_on_close}};
 
 const struct edge_service service_second_stream = {methods, ARRAY_LEN(methods)};

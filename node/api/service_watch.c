@@ -134,7 +134,6 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
     struct watch *watch = mem_calloc(1, sizeof *watch);
     metric_add(METRIC_WATCHERS, 1);
     lapse_result result = subscription_init(&watch->subscription, grpc, CORE_WATCH_OPEN, &watch_handler, &error);
-    grpc_call_set_data(grpc, watch);
     if (lapse_is_ok(result))
         result = parse_watch(watch, bytes, &error);
     if (lapse_is_ok(result))
@@ -143,22 +142,10 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
         subscription_end(&watch->subscription, error.code, error.message);
 }
 
-static void on_writable(struct grpc_call *grpc)
-{
-    struct watch *watch = grpc_call_data(grpc);
-    subscription_writable(&watch->subscription);
-}
-
-static void on_close(struct grpc_call *grpc)
-{
-    struct watch *watch = grpc_call_data(grpc);
-    subscription_closed(&watch->subscription);
-}
-
 static const struct grpc_method methods[] = {{.path = "/lapse.v1.Grants/Watch",
                                               .server_streams = true,
                                               .on_message = on_message,
-                                              .on_writable = on_writable,
-                                              .on_close = on_close}};
+                                              .on_writable = subscription_on_writable,
+                                              .on_close = subscription_on_close}};
 
 const struct edge_service service_watch = {methods, ARRAY_LEN(methods)};

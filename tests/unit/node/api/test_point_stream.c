@@ -648,7 +648,7 @@ Test(point_stream, changed_roles_are_checked_again)
     first_subscription()->writable = false; /* Pause the stream, so that both events are in one batch. */
     (void)append(&(struct store_event){.type = STORE_EVENT_ROLES_CHANGED});
     (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/b");
-    subscription_writable(first_subscription());
+    subscription_on_writable(first_subscription()->grpc);
     fixture_run();
     assert_ended(LAPSE_PERMISSION_DENIED, "not an enforcer");
     expect_eq(count_seen(KIND(event)), 1, "and nothing after it has lost its role");
