@@ -34,12 +34,6 @@ lapse_result parse_page_size(uint32_t requested_size, uint32_t *page, struct lap
 /* Converts a filter, with its names in canonical form. The call owns the strings of `parsed`. */
 lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message, struct store_filter *parsed,
                           struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result parse_query(struct core_call *call, lapse_v1_CheckRequest *message,
-                         struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *message,
-                           struct lapse_error *error) LAPSE_MUST_USE;
-lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *message,
-                           struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- Revocations -------------------------------------------------------------------------------------------------- */
 /* The caller must have set the call's `timeout_ms` and `open_ended`. */
