@@ -172,20 +172,6 @@ lapse_result log_rename_cluster(struct log *log, const char *cluster, struct lap
     return result;
 }
 
-lapse_result log_adopt_cluster(struct log *log, const char *cluster, struct lapse_error *error)
-{
-    struct log_identity identity = log->identity;
-    if (cluster[0] == '\0' || !slice_is_text(slice_str(cluster), false) ||
-        !slice_to_cstr(slice_str(cluster), identity.cluster, sizeof identity.cluster))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid cluster id: it must have 1 to %d bytes of text",
-                          CLUSTER_ID_SIZE - 1);
-    if (strcmp(log->identity.cluster, cluster) == 0)
-        return lapse_ok();
-    if (log->identity.cluster[0] != '\0')
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this node belongs to cluster %s", log->identity.cluster);
-    return log_rename_cluster(log, cluster, error);
-}
-
 /* --- Opening ------------------------------------------------------------------------------------------------------ */
 
 /* Repairs the two copies of the vote and of the watermark, and removes obsolete files. The directory is synced first,

@@ -38,10 +38,6 @@ struct log_identity {
  * 0. Returns FAILED_PRECONDITION, and changes nothing, if the directory already contains a log. */
 lapse_result log_format(struct disk *disk, const struct log_identity *identity, const struct log_entry *first,
                         uint32_t n_first, struct lapse_error *error) LAPSE_MUST_USE;
-/* Stores the cluster ID of a node that is joining. Returns FAILED_PRECONDITION if the node already has a different one.
- * The function blocks. It accesses no file that the disk queues use, so one thread at a time may call it while they
- * run. */
-lapse_result log_adopt_cluster(struct log *log, const char *cluster, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Changes the cluster ID for a new epoch, after which nodes of the previous epoch reject this node. The function
  * blocks, and the node must be stopped. */

@@ -69,16 +69,14 @@ Test(log, bootstrap_entries_have_term_1)
     node_free(&node);
 }
 
-Test(log, a_new_node_is_empty_and_adopts_its_cluster_once)
+Test(log, a_new_node_is_empty_and_keeps_its_new_cluster_id)
 {
     struct node node = {.disk = virtual_disk_new()};
     expect(lapse_is_ok(node_format(&node, NULL, 0)));
     expect(lapse_is_ok(node_open(&node)));
     expect(node.state.term == 0 && node.state.n_entries == 0 && node.state.first_index == 1);
     expect_eq(node.state.identity.cluster[0], '\0');
-    expect(lapse_is_ok(log_adopt_cluster(node.log, "prod-1", NULL)));
-    expect(lapse_is_ok(log_adopt_cluster(node.log, "prod-1", NULL)));
-    expect_eq(log_adopt_cluster(node.log, "other", NULL).code, LAPSE_FAILED_PRECONDITION);
+    expect(lapse_is_ok(log_rename_cluster(node.log, "prod-1", NULL)));
     reopen_node(&node);
     expect_str_eq(node.state.identity.cluster, "prod-1");
     node_free(&node);
