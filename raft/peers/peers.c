@@ -502,10 +502,8 @@ void peers_send(struct peers *peers, uint64_t to, struct slice frame)
 {
     struct transport_peer *peer = peers_find(peers, to);
     CHECK(frame.len > 0 && frame.len <= LIMIT_PEER_FRAME);
-    if (peer == NULL || peers->closing)
-        return;
-    if (!can_send(peer) || !peers_link_write(peer->out, frame))
-        peer->dropped++;
+    if (peer != NULL && !peers->closing && can_send(peer))
+        (void)peers_link_write(peer->out, frame);
 }
 
 void peers_set_position(struct peers *peers, struct log_position position)
@@ -540,12 +538,6 @@ void peers_send_points(struct peers *peers, struct slice report)
     peers->points = report;
     peers_send_position(peers);
     peers->points = (struct slice){0};
-}
-
-uint64_t peers_dropped(const struct peers *peers, uint64_t id)
-{
-    const struct transport_peer *peer = peers_find(peers, id);
-    return peer == NULL ? 0 : peer->dropped;
 }
 
 void peers_set_identity(struct peers *peers, struct tls_identity *identity)

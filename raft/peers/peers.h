@@ -104,8 +104,8 @@ uint16_t peers_port(const struct peers *peers);
 /* Adds a peer or changes its address ("host:port"), and starts dialing it. This node's own ID is ignored. */
 lapse_result peers_set(struct peers *peers, uint64_t id, const char *address, struct lapse_error *error) LAPSE_MUST_USE;
 void peers_remove(struct peers *peers, uint64_t id);
-/* Queues a copy of a frame of 1 to LIMIT_PEER_FRAME bytes. The frame is dropped and counted if the link is down or
- * full. The frames of one loop iteration are sent together. */
+/* Queues a copy of a frame of 1 to LIMIT_PEER_FRAME bytes. The frame is dropped if the link is down or full. The
+ * frames of one loop iteration are sent together. */
 void peers_send(struct peers *peers, uint64_t to, struct slice frame);
 /* Sets the durable log position that later Hellos carry. Call it before sending anything else that reveals the
  * position. */
@@ -123,8 +123,6 @@ struct peer_last_hello {
     uint64_t received_ms; /* uv_now when it arrived. */
 };
 bool peers_last_hello(const struct peers *peers, uint64_t id, struct peer_last_hello *hello);
-/* Returns the number of frames to `id` that were dropped since peers_set, or 0 for an unknown peer. */
-uint64_t peers_dropped(const struct peers *peers, uint64_t id);
 /* Applies a reloaded identity, and closes the links whose peer is not valid under it. If this node's certificate was
  * renewed, the other links are replaced, so that every peer sees the new certificate and no link closes when the old
  * one expires. */

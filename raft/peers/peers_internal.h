@@ -27,7 +27,6 @@ struct transport_peer {
     char release[PEER_RELEASE_SIZE], client_endpoint[PEER_ENDPOINT_SIZE];
     uint64_t up_at; /* uv_now when the outgoing link last came up. */
     uint16_t login_port;
-    uint64_t dropped;
     char last_error[LAPSE_ERROR_MESSAGE_SIZE]; /* The error that was reported last. */
     LIST_ENTRY(transport_peer) entry;
 };

@@ -284,21 +284,18 @@ Test(peers, frames_of_all_sizes_arrive_whole)
         expect_eq(nodes[2].last_byte, i + 1);
         bytes[sizes[i] - 1] = 0;
     }
-    expect_eq(peers_dropped(nodes[1].peers, 2), 0);
 }
 
-Test(peers, a_full_queue_and_a_missing_link_drop_whole_frames_and_count_them)
+Test(peers, a_full_queue_and_a_missing_link_drop_whole_frames)
 {
     static uint8_t bytes[60000];
     start_as(&nodes[1], 1, "n1", "lab-1", 200000);
     start_node(2, "lab-1");
     set_peer(&nodes[1], &nodes[2], 2);
-    peers_send(nodes[1].peers, 2, slice_of(bytes, sizeof bytes));
-    expect_eq(peers_dropped(nodes[1].peers, 2), 1);
+    peers_send(nodes[1].peers, 2, slice_of(bytes, 1)); /* If it were queued, it would arrive as an additional frame. */
     RUN_UNTIL(is_linked(1, 2));
     for (int i = 0; i < 5; i++)
         peers_send(nodes[1].peers, 2, slice_of(bytes, sizeof bytes));
-    expect_eq(peers_dropped(nodes[1].peers, 2), 3);
     RUN_UNTIL(nodes[2].frames == 3);
     peers_send(nodes[1].peers, 2, slice_of(bytes, 17));
     RUN_UNTIL(nodes[2].frames == 4);
