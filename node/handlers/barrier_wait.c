@@ -212,13 +212,6 @@ static void start_waiting(struct core_call *call)
 
 /* --- Operations --------------------------------------------------------------------------------------------------- */
 
-static void attach_barrier(struct core_call *call, const struct store_outcome *outcome, const char *verb)
-{
-    call->write.grant = outcome->grant;
-    call->state.wait.barrier = outcome->revision;
-    call->state.wait.verb = verb;
-}
-
 static void complete_or_wait(struct core_call *call)
 {
     const struct core_wait *wait = &call->state.wait;
@@ -231,8 +224,12 @@ static void complete_or_wait(struct core_call *call)
 
 /* Continues after a successful write. A retry that has not entered the log takes a turn, because no write rate limits
  * it, and its barrier may already have thousands of receipts. */
-static void respond_or_wait(struct core_call *call, core_wait_encoder encode)
+static void respond_or_wait(struct core_call *call, const struct store_outcome *outcome, const char *verb,
+                            core_wait_encoder encode)
 {
+    call->write.grant = outcome->grant;
+    call->state.wait.barrier = outcome->revision;
+    call->state.wait.verb = verb;
     call->state.wait.encode = encode;
     if (call->write.proposal.was_applied)
         complete_or_wait(call);
@@ -252,8 +249,7 @@ static lapse_result encode_mutation(struct core_call *call, const struct barrier
 
 void barrier_wait_on_mutation(struct core_call *call, const struct store_outcome *outcome)
 {
-    attach_barrier(call, outcome, "revoked");
-    respond_or_wait(call, encode_mutation);
+    respond_or_wait(call, outcome, "revoked", encode_mutation);
 }
 
 static lapse_result encode_bulk_revocation(struct core_call *call, const struct barrier *barrier)
@@ -264,8 +260,7 @@ static lapse_result encode_bulk_revocation(struct core_call *call, const struct 
 
 void barrier_wait_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome)
 {
-    attach_barrier(call, outcome, "revoked");
-    respond_or_wait(call, encode_bulk_revocation);
+    respond_or_wait(call, outcome, "revoked", encode_bulk_revocation);
 }
 
 static lapse_result encode_change(struct core_call *call, const struct barrier *barrier)
@@ -276,8 +271,7 @@ static lapse_result encode_change(struct core_call *call, const struct barrier *
 
 void barrier_wait_on_change(struct core_call *call, const struct store_outcome *outcome)
 {
-    attach_barrier(call, outcome, "committed"); /* A change such as a lock revokes nothing. */
-    respond_or_wait(call, encode_change);
+    respond_or_wait(call, outcome, "committed", encode_change); /* A change such as a lock revokes nothing. */
 }
 
 static lapse_result encode_followed_revocation(struct core_call *call, const struct barrier *barrier)
@@ -287,8 +281,7 @@ static lapse_result encode_followed_revocation(struct core_call *call, const str
 
 void barrier_wait_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome)
 {
-    attach_barrier(call, outcome, "revoked");
-    respond_or_wait(call, encode_followed_revocation);
+    respond_or_wait(call, outcome, "revoked", encode_followed_revocation);
 }
 
 /* --- Inputs that mark a barrier as changed ------------------------------------------------------------------------ */
