@@ -413,12 +413,6 @@ void node_free(struct node *node)
     free(node);
 }
 
-bool node_is_ready(const struct node *node)
-{
-    (void)node;
-    return metric_get(METRIC_READY) == 1;
-}
-
 /* --- Seeding ------------------------------------------------------------------------------------------------------ */
 
 struct seed {

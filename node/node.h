@@ -25,8 +25,6 @@ lapse_result node_wait(struct node *node, struct lapse_error *error) LAPSE_MUST_
 /* Frees the node after node_wait. It is a separate step because a signal may call node_stop until then. Accepts
  * NULL. */
 void node_free(struct node *node);
-/* Returns whether the node serves linearizable calls, that is, whether a quorum has responded recently. */
-bool node_is_ready(const struct node *node);
 /* Assigns `roles` (enum role) to `member` as the cluster's first operator. `lapsed --dev` seeds its cluster this way.
  * Waits up to 5 s for the commit, and returns UNAVAILABLE on timeout. Do not call it on one of the node's threads. */
 lapse_result node_seed_roles(struct node *node, const char *member, uint32_t roles,
