@@ -41,6 +41,29 @@ static inline bool slice_starts_with(struct slice text, struct slice start)
     return text.len >= start.len && slice_equal(slice_of(text.data, start.len), start);
 }
 
+/* Returns `text` without its first `n` bytes, which must exist. */
+static inline struct slice slice_skip(struct slice text, size_t n)
+{
+    return slice_of(text.data + n, text.len - n);
+}
+
+/* Returns the offset of the first `wanted` in `text`, or text.len if there is none. */
+static inline size_t slice_find(struct slice text, char wanted)
+{
+    const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, wanted, text.len);
+    return at == NULL ? text.len : (size_t)(at - text.data);
+}
+
+/* Returns the bytes before the first `separator`, or all bytes if there is none. Removes them and the separator from
+ * `rest`. */
+static inline struct slice slice_cut(struct slice *rest, char separator)
+{
+    const struct slice first = slice_of(rest->data, slice_find(*rest, separator));
+    if (rest->len > 0)
+        *rest = slice_skip(*rest, first.len + (first.len < rest->len));
+    return first;
+}
+
 /* Compares two slices byte by byte, like strcmp. A prefix sorts before the longer slice. */
 int slice_compare(struct slice a, struct slice b);
 

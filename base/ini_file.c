@@ -71,13 +71,10 @@ static const char *validate_line(struct slice line, size_t capacity)
 
 static struct slice read_line(struct reader *reader)
 {
-    const uint8_t *end = memchr(reader->rest.data, '\n', reader->rest.len);
-    struct slice line = slice_of(reader->rest.data, end == NULL ? reader->rest.len : (size_t)(end - reader->rest.data));
-    size_t used = line.len + (end != NULL);
-    reader->rest = slice_of(reader->rest.data + used, reader->rest.len - used);
+    struct slice line = slice_cut(&reader->rest, '\n');
     reader->line++;
     while (line.len > 0 && (line.data[0] == ' ' || line.data[0] == '\t'))
-        line = slice_of(line.data + 1, line.len - 1);
+        line = slice_skip(line, 1);
     if (line.len > 0 && line.data[line.len - 1] == '\r')
         line.len--;
     return line;

@@ -57,18 +57,15 @@ static lapse_result check_path(struct slice path, struct lapse_error *error)
 
 lapse_result spiffe_id_parse(struct slice text, struct slice *domain, struct slice *path, struct lapse_error *error)
 {
-    size_t scheme = strlen(SCHEME);
     if (text.len > LIMIT_PRINCIPAL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the principal is longer than %d bytes", LIMIT_PRINCIPAL);
-    if (text.len < scheme || memcmp(text.data, SCHEME, scheme) != 0)
+    if (!slice_starts_with(text, slice_str(SCHEME)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the principal must be a SPIFFE ID: spiffe://DOMAIN/PATH");
 
-    struct slice rest = slice_of(text.data + scheme, text.len - scheme);
-    const uint8_t *slash = rest.len == 0 ? NULL : memchr(rest.data, '/', rest.len);
-    if (slash == NULL)
+    struct slice tail = slice_skip(text, strlen(SCHEME));
+    if (slice_find(tail, '/') == tail.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a principal's SPIFFE ID needs a path: spiffe://DOMAIN/PATH");
-    struct slice host = slice_of(rest.data, (size_t)(slash - rest.data));
-    struct slice tail = slice_of(slash + 1, rest.len - host.len - 1);
+    const struct slice host = slice_cut(&tail, '/');
 
     lapse_result result = check_domain(host, error);
     if (lapse_is_ok(result))

@@ -182,15 +182,11 @@ static bool is_thumbprint(struct slice word)
 
 static struct slice trim_line(struct slice line)
 {
-    const uint8_t *comment = line.len == 0 ? NULL : memchr(line.data, '#', line.len);
-    if (comment != NULL)
-        line.len = (size_t)(comment - line.data);
+    line.len = slice_find(line, '#');
     while (line.len > 0 && strchr(" \t\r", line.data[line.len - 1]) != NULL)
         line.len--;
-    while (line.len > 0 && strchr(" \t\r", line.data[0]) != NULL) {
-        line.data++;
-        line.len--;
-    }
+    while (line.len > 0 && strchr(" \t\r", line.data[0]) != NULL)
+        line = slice_skip(line, 1);
     return line;
 }
 
@@ -221,14 +217,10 @@ static lapse_result parse_deny_list(struct tls_identity *identity, struct slice 
 {
     lapse_result result = lapse_ok();
     for (unsigned number = 1; text.len > 0; number++) {
-        const uint8_t *end = memchr(text.data, '\n', text.len);
-        size_t len = end == NULL ? text.len : (size_t)(end - text.data);
+        const struct slice word = trim_line(slice_cut(&text, '\n'));
         /* Continue after an invalid line, because update_trust applies the valid ones. */
-        const lapse_result added =
-            add_denied(identity, trim_line(slice_of(text.data, len)), path, number, lapse_is_ok(result) ? error : NULL);
+        const lapse_result added = add_denied(identity, word, path, number, lapse_is_ok(result) ? error : NULL);
         result = lapse_is_ok(result) ? added : result;
-        len += end != NULL;
-        text = slice_of(text.data + len, text.len - len);
     }
     if (identity->denied_count > 0)
         qsort(identity->denied, identity->denied_count, sizeof *identity->denied, compare_entries);

@@ -8,10 +8,7 @@ bool location_next(struct slice *locations, struct slice *pattern, struct slice 
 {
     if (locations->len == 0)
         return false;
-    const uint8_t *newline = memchr(locations->data, '\n', locations->len);
-    *name = slice_of(locations->data, newline == NULL ? locations->len : (size_t)(newline - locations->data));
-    const size_t used = name->len + (newline != NULL);
-    *locations = slice_of(locations->data + used, locations->len - used);
+    *name = slice_cut(locations, '\n');
     if (!scope_next(name, pattern))
         *pattern = *name;
     return true;

@@ -144,11 +144,7 @@ bool scope_next(struct slice *scope, struct slice *pattern)
 {
     if (scope->len == 0)
         return false;
-    const uint8_t *space = memchr(scope->data, ' ', scope->len);
-    size_t len = space == NULL ? scope->len : (size_t)(space - scope->data);
-    size_t used = space == NULL ? len : len + 1;
-    *pattern = slice_of(scope->data, len);
-    *scope = slice_of(scope->data + used, scope->len - used);
+    *pattern = slice_cut(scope, ' ');
     return true;
 }
 

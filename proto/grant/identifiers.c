@@ -171,15 +171,11 @@ static bool is_valid_segment(const uint8_t *start, size_t len)
 
 static bool is_valid_path(struct slice path)
 {
-    const uint8_t *at = path.data, *end = path.data + path.len;
-    for (;;) {
-        const uint8_t *slash = memchr(at, '/', (size_t)(end - at));
-        if (!is_valid_segment(at, (size_t)((slash == NULL ? end : slash) - at)))
+    size_t end;
+    for (; (end = slice_find(path, '/')) < path.len; path = slice_skip(path, end + 1))
+        if (!is_valid_segment(path.data, end))
             return false;
-        if (slash == NULL)
-            return true;
-        at = slash + 1;
-    }
+    return is_valid_segment(path.data, path.len);
 }
 
 /* Returns the error for an invalid resource. If only its percent-encoding is wrong, the message shows the correct

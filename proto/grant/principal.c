@@ -44,17 +44,6 @@ static inline bool starts_with(struct slice text, const char *start)
     return start[i] == '\0';
 }
 
-static struct slice skip_bytes(struct slice text, size_t n)
-{
-    return slice_of(text.data + n, text.len - n);
-}
-
-static size_t find_char(struct slice text, char wanted)
-{
-    const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, wanted, text.len);
-    return at == NULL ? text.len : (size_t)(at - text.data);
-}
-
 /* Removes the trailing dots of a complete domain. "corp.example." and "corp.example" are the same DNS name. */
 static struct name trim_dots(struct name domain)
 {
@@ -78,11 +67,11 @@ static bool is_local_domain(struct slice own, struct name domain)
  * dots. */
 static enum name_kind strip_domain(struct name *name, struct slice own)
 {
-    size_t at = find_char(name->text, '@');
+    size_t at = slice_find(name->text, '@');
     if (at == name->text.len)
         return PERSON;
-    const struct name domain = trim_dots((struct name){skip_bytes(name->text, at + 1), name->open});
-    if (find_char(domain.text, '@') < domain.text.len)
+    const struct name domain = trim_dots((struct name){slice_skip(name->text, at + 1), name->open});
+    if (slice_find(domain.text, '@') < domain.text.len)
         return TWO_DOMAINS;
     name->text.len = at + 1 + domain.text.len;
     if (!is_local_domain(own, domain) && (domain.open || domain.text.len > 0))
@@ -93,14 +82,14 @@ static enum name_kind strip_domain(struct name *name, struct slice own)
 
 static enum name_kind strip_path(struct name *name, struct slice own)
 {
-    struct slice user_path = slice_str(USER_PATH), rest = skip_bytes(name->text, strlen(SCHEME));
-    size_t slash = find_char(rest, '/');
-    struct slice path = skip_bytes(rest, slash);
+    struct slice user_path = slice_str(USER_PATH), rest = slice_skip(name->text, strlen(SCHEME));
+    size_t slash = slice_find(rest, '/');
+    struct slice path = slice_skip(rest, slash);
     if (!is_local_domain(own, trim_dots((struct name){slice_of(rest.data, slash), name->open && path.len == 0})))
         return NO_PERSON;
     if (!slice_starts_with(path, user_path))
         return name->open && slice_starts_with(user_path, path) ? MIXED : NO_PERSON;
-    name->text = skip_bytes(path, user_path.len);
+    name->text = slice_skip(path, user_path.len);
     return strip_domain(name, own);
 }
 
@@ -109,8 +98,8 @@ static enum name_kind split_name(struct name *name, struct slice own)
     if (starts_with(name->text, SCHEME))
         return strip_path(name, own);
     if (starts_with(name->text, USER))
-        name->text = skip_bytes(name->text, strlen(USER));
-    else if (find_char(name->text, ':') < name->text.len)
+        name->text = slice_skip(name->text, strlen(USER));
+    else if (slice_find(name->text, ':') < name->text.len)
         return NO_PERSON;
     return strip_domain(name, own);
 }
@@ -243,7 +232,7 @@ static lapse_result canonicalize_certified(struct slice text, struct slice own, 
     if (text.len > LIMIT_PRINCIPAL)
         return length_validate(text, LIMIT_PRINCIPAL, field, error);
     memcpy(plain, USER, start);
-    struct slice name = text_unescape(skip_bytes(text, strlen(CERTIFIED)), plain + start);
+    struct slice name = text_unescape(slice_skip(text, strlen(CERTIFIED)), plain + start);
     lapse_result result = principal_validate(slice_of(plain, start + name.len), field, error);
     if (lapse_is_ok(result) && (name.len == 0 || name.data[0] == '@'))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has an empty user name; write user:NAME", field);
@@ -301,7 +290,7 @@ static lapse_result canonicalize_group(struct slice text, const char *field, cha
     uint8_t plain[LIMIT_PRINCIPAL];
     struct name name = name_of(text);
     size_t len = 0;
-    if (text.len > LIMIT_PRINCIPAL || !group_spell(text_unescape(skip_bytes(name.text, strlen(GROUP)), plain),
+    if (text.len > LIMIT_PRINCIPAL || !group_spell(text_unescape(slice_skip(name.text, strlen(GROUP)), plain),
                                                    name.open, buf, LIMIT_PRINCIPAL - name.open, &len))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is longer than %d bytes", field, LIMIT_PRINCIPAL);
     if (name.open)
@@ -334,8 +323,8 @@ lapse_result principal_canonicalize(char name[LIMIT_PRINCIPAL + 1], const struct
 
 struct slice principal_trust_domain(struct slice name)
 {
-    struct slice rest = starts_with(name, SCHEME) ? skip_bytes(name, strlen(SCHEME)) : (struct slice){0};
-    return slice_of(rest.data, find_char(rest, '/'));
+    struct slice rest = starts_with(name, SCHEME) ? slice_skip(name, strlen(SCHEME)) : (struct slice){0};
+    return slice_of(rest.data, slice_find(rest, '/'));
 }
 
 lapse_result domain_validate(struct slice domain, struct lapse_error *error)

@@ -12,34 +12,23 @@ struct piece {
     bool slashes;
 };
 
-static struct slice skip_bytes(struct slice text, size_t n)
-{
-    return slice_of(text.data + n, text.len - n);
-}
-
-static size_t find_char(struct slice text, char wanted)
-{
-    const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, wanted, text.len);
-    return at == NULL ? text.len : (size_t)(at - text.data);
-}
-
 /* Removes the next piece from `template`. Returns false at the end. An unclosed brace is treated as literal text, which
  * makes the path invalid. */
 static bool next_piece(struct slice *template, struct piece *piece)
 {
-    size_t open = find_char(*template, '{'), close = find_char(*template, '}');
+    size_t open = slice_find(*template, '{'), close = slice_find(*template, '}');
     *piece = (struct piece){.text = slice_of(template->data, open)};
     if (template->len == 0)
         return false;
     if (open > close || close == template->len) {
         piece->text = *template;
-        *template = skip_bytes(*template, template->len);
+        *template = slice_skip(*template, template->len);
         return true;
     }
     piece->claim = slice_of(template->data + open + 1, close - open - 1);
     piece->slashes = piece->claim.len > 1 && piece->claim.data[piece->claim.len - 1] == '/';
     piece->claim.len -= piece->slashes;
-    *template = skip_bytes(*template, close + 1);
+    *template = slice_skip(*template, close + 1);
     return true;
 }
 
@@ -61,12 +50,9 @@ static bool is_part(struct slice part)
 
 static bool is_path(struct slice path)
 {
-    size_t end;
-    while ((end = find_char(path, '/')) < path.len) {
-        if (!is_part(slice_of(path.data, end)))
+    while (slice_find(path, '/') < path.len)
+        if (!is_part(slice_cut(&path, '/')))
             return false;
-        path = skip_bytes(path, end + 1);
-    }
     return is_part(path);
 }
 
@@ -88,7 +74,7 @@ lapse_result claim_name_validate(struct slice name, const char *field, struct la
     if (lapse_is_ok(result) && name.len == 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "%s is missing; specify the name of a claim in the issuer's tokens", field);
-    if (lapse_is_ok(result) && (find_char(name, '{') < name.len || find_char(name, '}') < name.len))
+    if (lapse_is_ok(result) && (slice_find(name, '{') < name.len || slice_find(name, '}') < name.len))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s contains a brace; write the claim's name without braces",
                             field);
     return result;
@@ -99,8 +85,8 @@ lapse_result claim_name_validate(struct slice name, const char *field, struct la
 static lapse_result check_first(struct slice template, struct lapse_error *error)
 {
     static const char *const reserved[] = {"user", "lapse"};
-    struct slice first = slice_of(template.data, find_char(template, '/'));
-    if (find_char(first, '{') < first.len)
+    struct slice first = slice_of(template.data, slice_find(template, '/'));
+    if (slice_find(first, '{') < first.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "identity begins with a claim, so a token could choose any identity; start with a literal "
                           "segment, such as ci/%.*s",
@@ -118,7 +104,7 @@ static lapse_result check_piece(const struct piece *piece, bool first, bool slas
 {
     if (piece->claim.len == 0)
         return lapse_ok();
-    if (!first && find_char(piece->text, '/') == piece->text.len)
+    if (!first && slice_find(piece->text, '/') == piece->text.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "identity has two claims in one segment, so two workloads could get the same identity; put a "
                           "slash before {%.*s}",
@@ -181,7 +167,7 @@ static lapse_result fill_claim(const struct piece *piece, const struct claims *c
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the token's claim %.*s is not a single string, which the identity template requires", len,
                           name);
-    if (!piece->slashes && find_char(claim.text, '/') < claim.text.len)
+    if (!piece->slashes && slice_find(claim.text, '/') < claim.text.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the token's claim %.*s has a slash; to allow slashes, write {%.*s/} in the issuer's rule",
                           len, name, len, name);
@@ -253,7 +239,7 @@ lapse_result person_template_fill(struct slice template, const struct claims *cl
     if (piece.claim.len > 0 &&
         (!claims->value(claims->source, piece.claim, 0, &claim) || claim.type == CLAIM_NESTED || claim.listed ||
          claim.text.len == 0 || !lapse_is_ok(printable_validate(claim.text, LIMIT_PRINCIPAL, "claim", NULL)) ||
-         find_char(claim.text, ':') < claim.text.len || find_char(claim.text, '/') < claim.text.len))
+         slice_find(claim.text, ':') < claim.text.len || slice_find(claim.text, '/') < claim.text.len))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "the token's claim %.*s must name the responsible person, but it is missing or not a valid user name",

@@ -276,11 +276,10 @@ void issuer_format_scope(const struct issuer *issuer, bool has_offline_access, c
 
 bool issuer_split_parameter(struct slice parameter, struct slice *name, struct slice *value)
 {
-    const uint8_t *equals = parameter.len == 0 ? NULL : memchr(parameter.data, '=', parameter.len);
-    if (equals == NULL)
+    if (slice_find(parameter, '=') == parameter.len)
         return false;
-    *name = slice_of(parameter.data, (size_t)(equals - parameter.data));
-    *value = slice_of(equals + 1, parameter.len - name->len - 1);
+    *name = slice_cut(&parameter, '=');
+    *value = parameter;
     return true;
 }
 

@@ -249,12 +249,6 @@ static lapse_result identify_person(const struct issuer *issuer, const struct cl
 
 /* --- Workloads ---------------------------------------------------------------------------------------------------- */
 
-static uint32_t len_before_claims(struct slice template)
-{
-    const uint8_t *claim = memchr(template.data, '{', template.len);
-    return (uint32_t)(claim == NULL ? template.len : (size_t)(claim - template.data));
-}
-
 /* Stores a claim with the identity. A claim that is missing, too long or not a single line is omitted instead of
  * truncated. Policy rules that require the claim then refuse the request. */
 static void keep_claim(struct slice name, const struct claims *claims, struct issuer_identity *identity)
@@ -280,7 +274,7 @@ static lapse_result identify_workload(const struct issuer *issuer, struct slice 
     struct buf id;
     buf_init(&id, LIMIT_PRINCIPAL);
     lapse_result result = buf_printf(&id, "spiffe://%.*s/", TEXT(trust_domain));
-    identity->given = (uint32_t)id.len + len_before_claims(rule->identity);
+    identity->given = (uint32_t)(id.len + slice_find(rule->identity, '{'));
     identity->new_key = rule->new_key;
     identity->outlives_token = rule->outlives_token;
     if (lapse_is_ok(result))

@@ -69,12 +69,9 @@ lapse_result pg_opening_read(struct slice bytes, struct pg_opening *opening, siz
 
 static bool read_text(struct slice *rest, const char **text)
 {
-    const uint8_t *end = rest->len == 0 ? NULL : memchr(rest->data, '\0', rest->len);
-    if (end == NULL)
+    if (slice_find(*rest, '\0') == rest->len)
         return false;
-    *text = (const char *)rest->data;
-    size_t len = (size_t)(end - rest->data) + 1;
-    *rest = slice_of(rest->data + len, rest->len - len);
+    *text = (const char *)slice_cut(rest, '\0').data;
     return true;
 }
 
