@@ -17,6 +17,19 @@ int slice_compare(struct slice a, struct slice b)
     return a.len < b.len ? -1 : a.len > b.len;
 }
 
+bool slice_to_number(struct slice text, uint64_t max, uint64_t *number)
+{
+    uint64_t value = 0;
+    for (size_t i = 0; i < text.len; i++)
+        if (text.data[i] < '0' || text.data[i] > '9' || __builtin_mul_overflow(value, 10, &value) ||
+            __builtin_add_overflow(value, (uint64_t)(text.data[i] - '0'), &value))
+            return false;
+    if (text.len == 0 || value > max)
+        return false;
+    *number = value;
+    return true;
+}
+
 void slice_to_hex(struct slice bytes, char *text)
 {
     static const char digits[] = "0123456789abcdef";

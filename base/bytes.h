@@ -67,6 +67,10 @@ static inline struct slice slice_cut(struct slice *rest, char separator)
 /* Compares two slices byte by byte, like strcmp. A prefix sorts before the longer slice. */
 int slice_compare(struct slice a, struct slice b);
 
+/* Parses a number that consists only of decimal digits. Returns false and leaves `number` unchanged if `text` is empty
+ * or malformed, or if the number is greater than `max`. */
+bool slice_to_number(struct slice text, uint64_t max, uint64_t *number);
+
 /* Writes two lower-case hexadecimal digits per byte and a NUL. `text` must hold 2 * bytes.len + 1 characters. */
 void slice_to_hex(struct slice bytes, char *text);
 

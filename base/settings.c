@@ -11,14 +11,8 @@
 
 bool setting_take_number(const char *text, uint64_t min, uint64_t max, uint64_t *out)
 {
-    uint64_t number = 0;
-    if (*text == '\0')
-        return false;
-    for (; *text != '\0'; text++)
-        if (*text < '0' || *text > '9' || __builtin_mul_overflow(number, 10, &number) ||
-            __builtin_add_overflow(number, (uint64_t)(*text - '0'), &number))
-            return false;
-    if (number < min || number > max)
+    uint64_t number;
+    if (!slice_to_number(slice_str(text), max, &number) || number < min)
         return false;
     *out = number;
     return true;

@@ -5,19 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static int32_t parse_port(struct slice text)
-{
-    int32_t port = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9')
-            return -1;
-        port = port * 10 + (text.data[i] - '0');
-        if (port > UINT16_MAX)
-            return -1;
-    }
-    return text.len == 0 ? -1 : port;
-}
-
 struct host_port_parts host_port_split(struct slice text)
 {
     struct host_port_parts parts = {.written_host = text, .written_port = slice_str("")};
@@ -32,7 +19,8 @@ struct host_port_parts host_port_split(struct slice text)
     }
     parts.has_brackets = opens_bracket && text.data[parts.written_host.len - 1] == ']';
     parts.host = parts.has_brackets ? slice_of(text.data + 1, parts.written_host.len - 2) : parts.written_host;
-    parts.port = parse_port(parts.written_port);
+    uint64_t port;
+    parts.port = slice_to_number(parts.written_port, UINT16_MAX, &port) ? (int32_t)port : -1;
     return parts;
 }
 

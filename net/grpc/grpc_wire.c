@@ -23,19 +23,15 @@ static const struct timeout_unit {
 
 bool grpc_timeout_parse(struct slice text, int64_t *ms)
 {
-    if (text.len < 2 || text.len > TIMEOUT_DIGITS + 1)
+    uint64_t value;
+    if (text.len < 2 || text.len > TIMEOUT_DIGITS + 1 ||
+        !slice_to_number(slice_of(text.data, text.len - 1), TIMEOUT_VALUE_MAX, &value))
         return false;
-    int64_t value = 0;
-    for (size_t i = 0; i + 1 < text.len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9')
-            return false;
-        value = value * 10 + (text.data[i] - '0');
-    }
     for (size_t i = 0; i < ARRAY_LEN(timeout_units); i++) {
         const struct timeout_unit *unit = &timeout_units[i];
         if (text.data[text.len - 1] != unit->letter)
             continue;
-        *ms = (value * unit->ms + unit->per_ms - 1) / unit->per_ms;
+        *ms = ((int64_t)value * unit->ms + unit->per_ms - 1) / unit->per_ms;
         return true;
     }
     return false;
@@ -139,15 +135,8 @@ void grpc_message_decode(struct slice encoded, char *out, size_t size)
 
 bool grpc_status_parse(struct slice text, enum lapse_code *code)
 {
-    unsigned value = 0;
-    if (text.len == 0 || text.len > 2 || (text.len == 2 && text.data[0] == '0'))
-        return false;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9')
-            return false;
-        value = value * 10 + (text.data[i] - '0');
-    }
-    if (value > LAPSE_UNAUTHENTICATED)
+    uint64_t value;
+    if ((text.len > 1 && text.data[0] == '0') || !slice_to_number(text, LAPSE_UNAUTHENTICATED, &value))
         return false;
     *code = (enum lapse_code)value;
     return true;

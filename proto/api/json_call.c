@@ -46,28 +46,10 @@ lapse_result json_call_query(struct slice query, struct buf *body, struct lapse_
     return lapse_ok();
 }
 
-/* Parses and consumes the digits at the start of `text`. Returns false if there are none, or the number is greater than
- * `max`. */
-static bool read_number(struct slice *text, uint64_t max, uint64_t *number)
-{
-    size_t n = 0;
-    *number = 0;
-    for (; n < text->len && text->data[n] >= '0' && text->data[n] <= '9'; n++) {
-        uint64_t digit = text->data[n] - '0';
-        if (*number > (max - digit) / 10)
-            return false;
-        *number = *number * 10 + digit;
-    }
-    if (n == 0)
-        return false;
-    *text = slice_of(text->data + n, text->len - n);
-    return true;
-}
-
 bool json_call_timeout(struct slice text, int64_t *ms)
 {
     uint64_t number;
-    if (text.len > 10 || !read_number(&text, INT64_MAX, &number) || text.len > 0)
+    if (text.len > 10 || !slice_to_number(text, INT64_MAX, &number))
         return false;
     *ms = (int64_t)number;
     return true;
@@ -199,10 +181,8 @@ static bool watch_id(struct json_stream *stream, struct slice message, char id[I
 static bool watch_resume(struct slice id, struct wire_writer *request)
 {
     uint64_t epoch, revision;
-    if (!read_number(&id, UINT64_MAX, &epoch) || id.len == 0 || id.data[0] != '-')
-        return false;
-    id = slice_of(id.data + 1, id.len - 1);
-    if (!read_number(&id, UINT64_MAX, &revision) || id.len > 0)
+    const struct slice before_dash = slice_cut(&id, '-');
+    if (!slice_to_number(before_dash, UINT64_MAX, &epoch) || !slice_to_number(id, UINT64_MAX, &revision))
         return false;
     wire_put_present_uint(request, lapse_v1_WatchRequest_epoch_tag, epoch);
     wire_put_present_uint(request, lapse_v1_WatchRequest_revision_tag, revision);
@@ -233,7 +213,7 @@ static bool tail_id(struct json_stream *stream, struct slice message, char id[ID
 static bool tail_resume(struct slice id, struct wire_writer *request)
 {
     uint64_t revision;
-    if (!read_number(&id, INT64_MAX - 1, &revision) || id.len > 0)
+    if (!slice_to_number(id, INT64_MAX - 1, &revision))
         return false;
     wire_put_present_uint(request, lapse_v1_TailRequest_from_revision_tag, revision + 1);
     return true;

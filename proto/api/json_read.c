@@ -44,17 +44,10 @@ static bool read_signed(const json_t *value, int64_t *number)
 
 static bool read_unsigned(const json_t *value, uint64_t max, uint64_t *number)
 {
-    const char *text = json_string_value(value);
-    char *end;
-    if (json_is_integer(value)) {
-        *number = (uint64_t)json_integer_value(value);
-        return json_integer_value(value) >= 0 && *number <= max;
-    }
-    if (text == NULL || text[strspn(text, "0123456789")] != '\0')
-        return false;
-    errno = 0;
-    *number = strtoull(text, &end, 10);
-    return end != text && errno == 0 && *number <= max;
+    if (!json_is_integer(value))
+        return slice_to_number(slice_str(json_string_value(value)), max, number);
+    *number = (uint64_t)json_integer_value(value);
+    return json_integer_value(value) >= 0 && *number <= max;
 }
 
 static bool read_enum(const struct schema_enum *enumeration, const json_t *value, uint64_t *number)

@@ -43,17 +43,11 @@ bool address_parse(struct slice text, struct network *address)
 /* Parses a prefix length of one to three digits without a leading zero. It must be at most `max`. */
 static bool parse_prefix(const char *text, unsigned max, unsigned *prefix)
 {
-    unsigned value = 0;
-    size_t len = strlen(text);
-    if (len == 0 || len > 3 || (len > 1 && text[0] == '0'))
+    uint64_t value;
+    if (!slice_to_number(slice_str(text), max, &value) || (text[0] == '0' && text[1] != '\0'))
         return false;
-    for (; *text != '\0'; text++) {
-        if (*text < '0' || *text > '9')
-            return false;
-        value = value * 10 + (unsigned)(*text - '0');
-    }
-    *prefix = value;
-    return value <= max;
+    *prefix = (unsigned)value;
+    return true;
 }
 
 static bool bits_equal(const uint8_t *a, const uint8_t *b, unsigned bits)
