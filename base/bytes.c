@@ -17,6 +17,14 @@ int slice_compare(struct slice a, struct slice b)
     return a.len < b.len ? -1 : a.len > b.len;
 }
 
+bool slice_has_only(struct slice text, const char *allowed)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (text.data[i] == '\0' || strchr(allowed, text.data[i]) == NULL)
+            return false;
+    return true;
+}
+
 bool slice_to_number(struct slice text, uint64_t max, uint64_t *number)
 {
     uint64_t value = 0;

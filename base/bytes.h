@@ -67,6 +67,11 @@ static inline struct slice slice_cut(struct slice *rest, char separator)
 /* Compares two slices byte by byte, like strcmp. A prefix sorts before the longer slice. */
 int slice_compare(struct slice a, struct slice b);
 
+#define ASCII_ALPHANUMERIC "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define ASCII_LOWER_HEX "0123456789abcdef"
+/* Returns true if every byte of `text` is one of the characters in `allowed`, and thus also if `text` is empty. */
+bool slice_has_only(struct slice text, const char *allowed);
+
 /* Parses a number that consists only of decimal digits. Returns false and leaves `number` unchanged if `text` is empty
  * or malformed, or if the number is greater than `max`. */
 bool slice_to_number(struct slice text, uint64_t max, uint64_t *number);

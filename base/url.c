@@ -4,17 +4,16 @@
 #include <string.h>
 
 #include "base/check.h"
-
-#define ALPHANUMERIC "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#include "base/bytes.h"
 
 const char *url_skip_origin(const char *url)
 {
     if (strncmp(url, "https://", 8) != 0 && strncmp(url, "http://", 7) != 0)
         return NULL;
-    const char *host = strchr(url, '/') + 2, *rest = host + strspn(host, ALPHANUMERIC ".-:[]");
+    const char *host = strchr(url, '/') + 2, *rest = host + strspn(host, ASCII_ALPHANUMERIC ".-:[]");
     if (rest == host || *host == ':' || strcspn(rest, "/?#") > 0)
         return NULL;
-    return rest[strspn(rest, ALPHANUMERIC "-._~:/?#[]@!$&'()*+,;=%")] == '\0' ? rest : NULL;
+    return rest[strspn(rest, ASCII_ALPHANUMERIC "-._~:/?#[]@!$&'()*+,;=%")] == '\0' ? rest : NULL;
 }
 
 const char *url_encode(const char *text, char *out, size_t size)
@@ -22,6 +21,6 @@ const char *url_encode(const char *text, char *out, size_t size)
     char *at = out;
     CHECK(URL_ENCODED_SIZE(strlen(text)) <= size);
     for (*at = '\0'; *text != '\0'; text++)
-        at += snprintf(at, 4, strchr(ALPHANUMERIC ".-_", *text) != NULL ? "%c" : "%%%02X", (unsigned char)*text);
+        at += snprintf(at, 4, strchr(ASCII_ALPHANUMERIC ".-_", *text) != NULL ? "%c" : "%%%02X", (unsigned char)*text);
     return out;
 }

@@ -28,10 +28,7 @@ void grpc_trace_format(const char id[GRPC_TRACE_ID_SIZE], char text[GRPC_TRACEPA
 
 static bool is_hex(struct slice text, size_t at, size_t end)
 {
-    for (; at < end; at++)
-        if (memchr("0123456789abcdef", text.data[at], 16) == NULL)
-            return false;
-    return true;
+    return slice_has_only(slice_of(text.data + at, end - at), ASCII_LOWER_HEX);
 }
 
 bool grpc_trace_parse(struct slice text, char id[GRPC_TRACE_ID_SIZE])

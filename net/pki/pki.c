@@ -131,19 +131,10 @@ static lapse_result check_days(uint32_t days, struct lapse_error *error)
     return lapse_ok();
 }
 
-static bool is_name_char(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '-' ||
-           c == '_';
-}
-
 static bool is_plain_name(const char *name, size_t max)
 {
     size_t len = strlen(name);
-    for (size_t i = 0; i < len; i++)
-        if (!is_name_char(name[i]))
-            return false;
-    return len > 0 && len <= max && name[0] != '.';
+    return len > 0 && len <= max && name[0] != '.' && strspn(name, ASCII_ALPHANUMERIC ".-_") == len;
 }
 
 /* Returns true for a DNS name, a wildcard such as "*.example.org", or an IP address. */

@@ -10,21 +10,15 @@
 /* Maximum length of a trust domain (SPIFFE-ID, section 2.1). */
 #define DOMAIN_MAX 255
 
-static bool is_domain_char(uint8_t c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' || c == '-' || c == '_';
-}
-
 static lapse_result check_domain(struct slice domain, struct lapse_error *error)
 {
     if (domain.len == 0 || domain.len > DOMAIN_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the trust domain of a SPIFFE ID must have 1 to %d characters",
                           DOMAIN_MAX);
-    for (size_t i = 0; i < domain.len; i++)
-        if (!is_domain_char(domain.data[i]))
-            return lapse_fail(
-                error, LAPSE_INVALID_ARGUMENT,
-                "the trust domain of a SPIFFE ID may contain only a-z, 0-9, '.', '-' and '_' (no port or user)");
+    if (!slice_has_only(domain, "abcdefghijklmnopqrstuvwxyz0123456789.-_"))
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "the trust domain of a SPIFFE ID may contain only a-z, 0-9, '.', '-' and '_' (no port or user)");
     return lapse_ok();
 }
 
@@ -34,10 +28,9 @@ static lapse_result check_segment(struct slice segment, struct lapse_error *erro
         (segment.len == 2 && segment.data[0] == '.' && segment.data[1] == '.'))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the path of a SPIFFE ID must not contain an empty, '.' or '..' segment");
-    for (size_t i = 0; i < segment.len; i++)
-        if (!is_domain_char(segment.data[i]) && !(segment.data[i] >= 'A' && segment.data[i] <= 'Z'))
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "the path of a SPIFFE ID may contain only letters, digits, '.', '-', '_' and '/'");
+    if (!slice_has_only(segment, ASCII_ALPHANUMERIC ".-_"))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the path of a SPIFFE ID may contain only letters, digits, '.', '-', '_' and '/'");
     return lapse_ok();
 }
 

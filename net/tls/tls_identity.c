@@ -174,10 +174,7 @@ static lapse_result load_authorities(struct tls_identity *identity, const char *
 
 static bool is_thumbprint(struct slice word)
 {
-    for (size_t i = 0; i < word.len; i++)
-        if (!((word.data[i] >= '0' && word.data[i] <= '9') || (word.data[i] >= 'a' && word.data[i] <= 'f')))
-            return false;
-    return word.len == 64;
+    return word.len == 64 && slice_has_only(word, ASCII_LOWER_HEX);
 }
 
 static struct slice trim_line(struct slice line)

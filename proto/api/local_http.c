@@ -6,8 +6,6 @@
 
 #include "base/bytes.h"
 
-#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
-
 /* Removes the port and any brackets. For example, "[::1]:7480" becomes "::1", and "localhost:7480" becomes
  * "localhost". */
 static struct slice without_port(const char *host)
@@ -65,7 +63,7 @@ lapse_result local_http_check(const struct local_http_caller *caller, const char
 
 lapse_result local_http_hosts_validate(const char *hosts, struct lapse_error *error)
 {
-    if (strspn(hosts, NAME_CHARACTERS ", ") != strlen(hosts))
+    if (!slice_has_only(slice_str(hosts), ASCII_ALPHANUMERIC ".-_, "))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "\"%s\" is invalid: expected comma-separated host names without scheme and port", hosts);
     return lapse_ok();

@@ -47,9 +47,7 @@ bool lock_denies(const struct lock *lock, const struct grant_query *query, int64
 
 static lapse_result login_key_validate(struct slice key, struct lapse_error *error)
 {
-    bool is_valid = key.len == (size_t)2 * LOGIN_KEY_BYTES;
-    for (size_t i = 0; i < key.len && is_valid; i++)
-        is_valid = memchr("0123456789abcdef", key.data[i], 16) != NULL;
+    bool is_valid = key.len == (size_t)2 * LOGIN_KEY_BYTES && slice_has_only(key, ASCII_LOWER_HEX);
     return is_valid ? lapse_ok()
                     : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                                  "target must be the login's key, which has 64 hexadecimal digits");

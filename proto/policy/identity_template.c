@@ -34,18 +34,10 @@ static bool next_piece(struct slice *template, struct piece *piece)
 
 /* --- Paths, as defined in section 2.2 of the SPIFFE ID specification ---------------------------------------------- */
 
-static bool is_path_character(uint8_t c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '-' ||
-           c == '_';
-}
-
 static bool is_part(struct slice part)
 {
-    for (size_t i = 0; i < part.len; i++)
-        if (!is_path_character(part.data[i]))
-            return false;
-    return part.len > 0 && !slice_equal(part, slice_str(".")) && !slice_equal(part, slice_str(".."));
+    return part.len > 0 && slice_has_only(part, ASCII_ALPHANUMERIC ".-_") && !slice_equal(part, slice_str(".")) &&
+           !slice_equal(part, slice_str(".."));
 }
 
 static bool is_path(struct slice path)

@@ -218,12 +218,7 @@ static bool is_reserved_parameter(struct slice name)
 /* Rejects dots, spaces and brackets, because some web frameworks would read "redirect.uri" as "redirect_uri". */
 static bool is_parameter_name(struct slice name)
 {
-    for (size_t i = 0; i < name.len; i++) {
-        const uint8_t c = name.data[i];
-        if (!(c >= 'a' && c <= 'z') && !(c >= 'A' && c <= 'Z') && !(c >= '0' && c <= '9') && c != '_' && c != '-')
-            return false;
-    }
-    return name.len > 0;
+    return name.len > 0 && slice_has_only(name, ASCII_ALPHANUMERIC "_-");
 }
 
 static lapse_result validate_parameters(const struct policy_patterns *parameters, struct lapse_error *error)

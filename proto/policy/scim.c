@@ -81,10 +81,7 @@ const char *scim_type_name(enum scim_type type)
 
 bool scim_id_is_valid(struct slice id)
 {
-    for (size_t i = 0; i < id.len; i++)
-        if ((id.data[i] < '0' || id.data[i] > '9') && (id.data[i] < 'a' || id.data[i] > 'f'))
-            return false;
-    return id.len == SCIM_ID_LEN;
+    return id.len == SCIM_ID_LEN && slice_has_only(id, ASCII_LOWER_HEX);
 }
 
 bool scim_resource_path_parse(struct slice name, struct scim_resource_path *path)
