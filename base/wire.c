@@ -211,3 +211,21 @@ size_t wire_count(const struct wire_reader *reader, uint32_t number)
         n++;
     return n;
 }
+
+size_t wire_count_all(struct slice message, uint32_t number)
+{
+    struct wire_field field;
+    size_t n = 0;
+    for (struct wire_reader reader = wire_reader(message); wire_next(&reader, &field);)
+        n += field.number == number;
+    return n;
+}
+
+struct wire_field wire_find(struct slice message, uint32_t number)
+{
+    struct wire_field field, found = {0};
+    for (struct wire_reader reader = wire_reader(message); wire_next(&reader, &field);)
+        if (field.number == number)
+            found = field;
+    return found;
+}

@@ -63,5 +63,9 @@ bool wire_take(struct slice *list, struct wire_field *field);
 bool wire_next_element(struct wire_reader *reader, uint64_t *value);
 /* Returns the number of consecutive fields with this number at the reader's position, without consuming them. */
 size_t wire_count(const struct wire_reader *reader, uint32_t number);
+/* Returns the number of fields with this number anywhere in `message`. It stops at malformed input. */
+size_t wire_count_all(struct slice message, uint32_t number);
+/* Returns the last field with this number, or a zeroed field if there is none. It stops at malformed input. */
+struct wire_field wire_find(struct slice message, uint32_t number);
 
 #endif

@@ -42,17 +42,6 @@ void grpc_details_decode(struct slice trailer, struct buf *status)
     free(padded);
 }
 
-/* Returns the last value of a length-delimited field, or an empty slice. */
-static struct slice read_field(struct slice message, uint32_t number)
-{
-    struct slice value = {0};
-    struct wire_field field;
-    for (struct wire_reader reader = wire_reader(message); wire_next(&reader, &field);)
-        if (field.number == number)
-            value = field.bytes;
-    return value;
-}
-
 bool grpc_details_find(struct slice status, const char *type, struct slice *value)
 {
     const struct slice prefix = slice_str(TYPE_URL_PREFIX);
@@ -60,10 +49,10 @@ bool grpc_details_find(struct slice status, const char *type, struct slice *valu
     for (struct wire_reader reader = wire_reader(status); wire_next(&reader, &any);) {
         if (any.number != STATUS_DETAILS)
             continue;
-        const struct slice url = read_field(any.bytes, ANY_TYPE_URL);
+        const struct slice url = wire_find(any.bytes, ANY_TYPE_URL).bytes;
         if (slice_starts_with(url, prefix) &&
             slice_equal(slice_of(url.data + prefix.len, url.len - prefix.len), slice_str(type))) {
-            *value = read_field(any.bytes, ANY_VALUE);
+            *value = wire_find(any.bytes, ANY_VALUE).bytes;
             return true;
         }
     }

@@ -54,20 +54,10 @@ static lapse_result check_field(const pb_field_iter_t *limits, const struct sche
     }
 }
 
-static uint32_t count_elements(struct slice bytes, uint32_t number)
-{
-    struct wire_reader reader = wire_reader(bytes);
-    struct wire_field in;
-    uint32_t n = 0;
-    while (wire_next(&reader, &in))
-        n += in.number == number;
-    return n;
-}
-
 static lapse_result check_members(const pb_field_iter_t *limits, const struct schema_field *field, struct slice bytes,
                                   const struct path *path, struct lapse_error *error)
 {
-    uint32_t n = PB_HTYPE(limits->type) == PB_HTYPE_REPEATED ? count_elements(bytes, field->number) : 0;
+    uint32_t n = PB_HTYPE(limits->type) == PB_HTYPE_REPEATED ? (uint32_t)wire_count_all(bytes, field->number) : 0;
     if (n <= limits->array_size)
         return lapse_ok();
     const struct path field_path = extend_path(path, field->name);

@@ -138,24 +138,13 @@ lapse_result json_call_status_with_member(enum lapse_code code, const char *mess
 
 #define ID_SIZE 48 /* Enough for two 64-bit numbers. */
 
-/* Returns the last occurrence of a field in a message, or a zeroed field if it is absent. */
-static struct wire_field find_field(struct slice message, uint32_t number)
-{
-    struct wire_reader reader = wire_reader(message);
-    struct wire_field field, found = {0};
-    while (wire_next(&reader, &field))
-        if (field.number == number)
-            found = field;
-    return found;
-}
-
 /* Records whether the watch starts from now. If the watch resumes or starts with a snapshot, its first message
  * (`created`) is not a position that the client has reached, and gets no event ID. */
 static void watch_begin(struct json_stream *stream, struct slice request)
 {
-    stream->from_now = find_field(request, lapse_v1_WatchRequest_epoch_tag).value == 0 &&
-                       find_field(request, lapse_v1_WatchRequest_revision_tag).value == 0 &&
-                       find_field(request, lapse_v1_WatchRequest_snapshot_tag).value == 0;
+    stream->from_now = wire_find(request, lapse_v1_WatchRequest_epoch_tag).value == 0 &&
+                       wire_find(request, lapse_v1_WatchRequest_revision_tag).value == 0 &&
+                       wire_find(request, lapse_v1_WatchRequest_snapshot_tag).value == 0;
 }
 
 /* Writes the ID "EPOCH-REVISION". The epoch distinguishes the histories of a restored cluster. Only the end of a
@@ -168,11 +157,11 @@ static bool watch_id(struct json_stream *stream, struct slice message, char id[I
                        lapse_v1_SnapshotEnd_revision_tag == 1 && lapse_v1_WatchCreated_revision_tag == 1,
                    "the revision must be field 1 of each message");
     for (size_t i = 0; i < ARRAY_LEN(marks); i++) {
-        struct slice mark = find_field(message, marks[i]).bytes;
+        struct slice mark = wire_find(message, marks[i]).bytes;
         if (mark.len == 0 || (marks[i] == lapse_v1_WatchResponse_created_tag && !stream->from_now))
             continue;
-        (void)snprintf(id, ID_SIZE, "%" PRIu64 "-%" PRIu64, find_field(message, lapse_v1_WatchResponse_epoch_tag).value,
-                       find_field(mark, 1).value);
+        (void)snprintf(id, ID_SIZE, "%" PRIu64 "-%" PRIu64, wire_find(message, lapse_v1_WatchResponse_epoch_tag).value,
+                       wire_find(mark, 1).value);
         return true;
     }
     return false;
@@ -191,7 +180,7 @@ static bool watch_resume(struct slice id, struct wire_writer *request)
 
 static void tail_begin(struct json_stream *stream, struct slice request)
 {
-    uint64_t from = find_field(request, lapse_v1_TailRequest_from_revision_tag).value;
+    uint64_t from = wire_find(request, lapse_v1_TailRequest_from_revision_tag).value;
     stream->sent_revision = from > 0 ? from - 1 : 0;
 }
 
@@ -199,10 +188,10 @@ static void tail_begin(struct json_stream *stream, struct slice request)
  * so that IDs never decrease. */
 static bool tail_id(struct json_stream *stream, struct slice message, char id[ID_SIZE])
 {
-    struct slice record = find_field(message, lapse_v1_TailResponse_record_tag).bytes;
-    struct slice head = find_field(message, lapse_v1_TailResponse_head_tag).bytes;
-    uint64_t revision = record.len > 0 ? find_field(record, lapse_v1_AuditRecord_revision_tag).value
-                                       : find_field(head, lapse_v1_SignedHead_revision_tag).value;
+    struct slice record = wire_find(message, lapse_v1_TailResponse_record_tag).bytes;
+    struct slice head = wire_find(message, lapse_v1_TailResponse_head_tag).bytes;
+    uint64_t revision = record.len > 0 ? wire_find(record, lapse_v1_AuditRecord_revision_tag).value
+                                       : wire_find(head, lapse_v1_SignedHead_revision_tag).value;
     if (revision <= stream->sent_revision)
         return false;
     stream->sent_revision = revision;

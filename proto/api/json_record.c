@@ -15,22 +15,12 @@ static const struct readable {
     {"lapse.v1.TailResponse", "lapse.v1.ReadableTailResponse", lapse_v1_TailResponse_record_tag},
 };
 
-static struct slice event_of(struct slice record)
-{
-    struct wire_reader reader = wire_reader(record);
-    struct wire_field field;
-    while (wire_next(&reader, &field))
-        if (field.number == lapse_v1_AuditRecord_event_tag)
-            return field.bytes;
-    return slice_of(NULL, 0);
-}
-
 static lapse_result put_record(uint32_t number, struct slice record, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
     size_t mark = wire_begin(&writer, number);
     lapse_result result = buf_append(out, record.data, record.len);
-    wire_put_bytes(&writer, READABLE_TAG, event_of(record));
+    wire_put_bytes(&writer, READABLE_TAG, wire_find(record, lapse_v1_AuditRecord_event_tag).bytes);
     wire_end(&writer, mark);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : result;
 }

@@ -197,16 +197,6 @@ static const char *path_within(struct slice service, struct slice method)
     return path;
 }
 
-static bool is_read_only(struct slice options)
-{
-    struct wire_reader reader = wire_reader(options);
-    struct wire_field in;
-    while (wire_next(&reader, &in))
-        if (in.number == OPTIONS_IDEMPOTENCY)
-            return in.value == NO_SIDE_EFFECTS;
-    return false;
-}
-
 static struct schema_method read_method(struct slice service, struct slice bytes)
 {
     struct wire_reader reader = wire_reader(bytes);
@@ -220,7 +210,7 @@ static struct schema_method read_method(struct slice service, struct slice bytes
         else if (in.number == METHOD_OUTPUT)
             method.response = name_of_type(in.bytes);
         else if (in.number == METHOD_OPTIONS)
-            method.reads_only = is_read_only(in.bytes);
+            method.reads_only = wire_find(in.bytes, OPTIONS_IDEMPOTENCY).value == NO_SIDE_EFFECTS;
         else if (in.number == METHOD_CLIENT_STREAMS)
             method.client_streams = in.value != 0;
         else if (in.number == METHOD_SERVER_STREAMS)

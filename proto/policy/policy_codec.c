@@ -21,20 +21,10 @@ static bool is_canonical(const struct policy *policy, struct slice bytes)
     return same;
 }
 
-/* Counts the rules of an encoded policy, so that the limit is checked before memory is allocated. */
-static size_t count_rules(struct slice bytes)
-{
-    struct wire_reader reader = wire_reader(bytes);
-    struct wire_field field;
-    size_t n = 0;
-    while (wire_next(&reader, &field))
-        n += field.number == FIELD_POLICY_RULES;
-    return n;
-}
-
 lapse_result policy_decode_draft(struct slice bytes, struct policy **policy, struct lapse_error *error)
 {
-    size_t rules = count_rules(bytes);
+    /* Count the rules first, so that the limit is checked before memory is allocated. */
+    size_t rules = wire_count_all(bytes, FIELD_POLICY_RULES);
     if (bytes.len > LIMIT_OBJECT_BYTES)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "policy has %zu bytes; the limit is %u. Split it into two policies", bytes.len,
