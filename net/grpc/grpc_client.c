@@ -41,15 +41,6 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     return result;
 }
 
-static int on_invalid_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name, size_t name_len,
-                             const uint8_t *value, size_t value_len, uint8_t flags, void *user_data)
-{
-    struct grpc_channel *channel = user_data;
-    (void)session, (void)frame, (void)name, (void)value, (void)flags;
-    int result = h2_count_header(&channel->h2, name_len, value_len);
-    return result == 0 ? NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE : result;
-}
-
 static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct grpc_channel *channel = user_data;
@@ -97,7 +88,6 @@ static int on_send_data(nghttp2_session *session, nghttp2_frame *frame, const ui
 static void set_callbacks(nghttp2_session_callbacks *callbacks)
 {
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
-    nghttp2_session_callbacks_set_on_invalid_header_callback(callbacks, on_invalid_header);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame_recv);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data_chunk);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);

@@ -163,6 +163,15 @@ static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *hd, 
     return is_call_complete ? h2_count_frame(h2) : count_reset(h2);
 }
 
+/* Invalid fields count against the header limit before nghttp2 resets their stream. */
+static int on_invalid_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name, size_t name_len,
+                             const uint8_t *value, size_t value_len, uint8_t flags, void *user_data)
+{
+    (void)session, (void)frame, (void)name, (void)value, (void)flags;
+    int result = h2_count_header(user_data, name_len, value_len);
+    return result == 0 ? NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE : result;
+}
+
 static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct h2 *h2 = user_data;
@@ -563,6 +572,7 @@ static nghttp2_session *create_session(struct h2 *h2, const struct h2_config *co
     CHECK(nghttp2_session_callbacks_new(&callbacks) == 0);
     nghttp2_session_callbacks_set_on_begin_frame_callback(callbacks, on_begin_frame);
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_send);
+    nghttp2_session_callbacks_set_on_invalid_header_callback(callbacks, on_invalid_header);
     h2->role->set_callbacks(callbacks);
     CHECK((config->server ? nghttp2_session_server_new3 : nghttp2_session_client_new3)(&session, callbacks, h2, option,
                                                                                        &memory) == 0);
