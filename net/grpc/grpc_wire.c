@@ -3,8 +3,11 @@
 
 #include <nghttp2/nghttp2.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
+#include "base/text.h"
 
 /* --- Timeout: TimeoutValue TimeoutUnit ---------------------------------------------------------------------------- */
 
@@ -92,21 +95,6 @@ size_t grpc_message_encode(const char *message, char *out, size_t size)
     return n;
 }
 
-/* Decodes the byte at `*i` and advances `*i` past it. */
-static uint8_t next_decoded(struct slice encoded, size_t *i)
-{
-    uint8_t byte = encoded.data[*i];
-    if (byte == '%' && encoded.len - *i > 2) {
-        int high = hex_digit_value(encoded.data[*i + 1]), low = hex_digit_value(encoded.data[*i + 2]);
-        if (high >= 0 && low >= 0) {
-            *i += 3;
-            return (uint8_t)(high << 4 | low);
-        }
-    }
-    *i += 1;
-    return byte;
-}
-
 /* Replaces control characters and invalid or truncated UTF-8 with '?'. */
 static void sanitize_text(char *out, size_t n)
 {
@@ -123,11 +111,10 @@ static void sanitize_text(char *out, size_t n)
 
 void grpc_message_decode(struct slice encoded, char *out, size_t size)
 {
-    size_t n = 0;
-    CHECK(size > 0);
-    for (size_t i = 0; i < encoded.len && n + 1 < size;)
-        out[n++] = (char)next_decoded(encoded, &i);
-    out[n] = '\0';
+    uint8_t *decoded = mem_alloc(encoded.len);
+    const size_t n = min_u64(text_unescape(encoded, decoded).len, size - 1);
+    CHECK(size > 0 && slice_to_cstr(slice_of(decoded, n), out, size));
+    free(decoded);
     sanitize_text(out, n);
 }
 
