@@ -112,11 +112,6 @@ uint32_t link_jitter_ms(uint32_t backoff_ms)
     return backoff_ms / 2 + link_random_below(backoff_ms / 2 + 1);
 }
 
-static uint32_t or_default(uint32_t value, uint32_t fallback)
-{
-    return value == 0 ? fallback : value;
-}
-
 void link_free(struct client_link *link)
 {
     if (link == NULL)

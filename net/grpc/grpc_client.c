@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "net/grpc/grpc_request.h"
 #include "net/grpc/limits.h"
+#include "base/minmax.h"
 
 /* Flow control windows. They are large because snapshots and pages have megabytes. No memory is allocated before data
  * arrives. */
@@ -234,12 +235,6 @@ static const struct h2_role client_role = {
     .on_frame_sent = on_frame_sent,
 };
 
-static void apply_default(uint32_t *option, uint32_t value)
-{
-    if (*option == 0)
-        *option = value;
-}
-
 struct grpc_channel *grpc_channel_new(uv_loop_t *loop, struct stream *stream,
                                       const struct grpc_channel_options *options,
                                       const struct grpc_channel_handler *handler, void *owner)
@@ -250,9 +245,9 @@ struct grpc_channel *grpc_channel_new(uv_loop_t *loop, struct stream *stream,
     channel->ping_sent_ms = INT64_MAX;
     channel->options = *options;
     channel->options.authority = mem_strdup(options->authority);
-    apply_default(&channel->options.message_in_max, CLIENT_MESSAGE_IN);
-    apply_default(&channel->options.keepalive_ms, CLIENT_KEEPALIVE_MS);
-    apply_default(&channel->options.keepalive_timeout_ms, CLIENT_KEEPALIVE_MS);
+    channel->options.message_in_max = or_default(options->message_in_max, CLIENT_MESSAGE_IN);
+    channel->options.keepalive_ms = or_default(options->keepalive_ms, CLIENT_KEEPALIVE_MS);
+    channel->options.keepalive_timeout_ms = or_default(options->keepalive_timeout_ms, CLIENT_KEEPALIVE_MS);
     const struct h2_config config = {
         .server = false,
         .streams_max = 0, /* Servers do not open streams. */

@@ -252,25 +252,19 @@ static const struct h2_role server_role = {
     .on_progress = on_progress,
 };
 
-static void apply_default(uint32_t *limit, uint32_t value)
-{
-    if (*limit == 0)
-        *limit = value;
-}
-
 static void set_limits(struct grpc_server_limits *limits, const struct grpc_server_limits *given)
 {
     if (given != NULL)
         *limits = *given;
-    apply_default(&limits->streams_max, LIMIT_STREAMS_PER_CONNECTION);
-    apply_default(&limits->message_in_max, LIMIT_MESSAGE_IN);
-    apply_default(&limits->header_bytes_max, LIMIT_HEADER_BYTES);
-    apply_default(&limits->frames_per_second, LIMIT_CONTROL_FRAMES_PER_SECOND);
-    apply_default(&limits->resets_per_second, LIMIT_RESETS_PER_SECOND);
-    apply_default(&limits->idle_timeout_ms, LIMIT_CONNECTION_IDLE_MS);
-    apply_default(&limits->pause_timeout_ms, LIMIT_CONNECTION_PAUSE_MS);
-    apply_default(&limits->request_timeout_ms, LIMIT_REQUEST_MS);
-    apply_default(&limits->call_queue_max, LIMIT_CALL_QUEUE);
+    limits->streams_max = or_default(limits->streams_max, LIMIT_STREAMS_PER_CONNECTION);
+    limits->message_in_max = or_default(limits->message_in_max, LIMIT_MESSAGE_IN);
+    limits->header_bytes_max = or_default(limits->header_bytes_max, LIMIT_HEADER_BYTES);
+    limits->frames_per_second = or_default(limits->frames_per_second, LIMIT_CONTROL_FRAMES_PER_SECOND);
+    limits->resets_per_second = or_default(limits->resets_per_second, LIMIT_RESETS_PER_SECOND);
+    limits->idle_timeout_ms = or_default(limits->idle_timeout_ms, LIMIT_CONNECTION_IDLE_MS);
+    limits->pause_timeout_ms = or_default(limits->pause_timeout_ms, LIMIT_CONNECTION_PAUSE_MS);
+    limits->request_timeout_ms = or_default(limits->request_timeout_ms, LIMIT_REQUEST_MS);
+    limits->call_queue_max = or_default(limits->call_queue_max, LIMIT_CALL_QUEUE);
 }
 
 struct grpc_connection *grpc_serve(uv_loop_t *loop, struct stream *stream, const struct grpc_method *methods, size_t n,

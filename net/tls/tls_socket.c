@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "net/tcp_socket.h"
+#include "base/minmax.h"
 
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define CONNECT_TIMEOUT_MS 1000
@@ -12,11 +13,6 @@
 /* Default time after accept during which a connection is not evicted, so that it can complete its handshake and be
  * identified. 256 handshakes take 0.15 s of CPU time. */
 #define PENDING_GRACE_MS 250
-
-static uint32_t or_default(uint32_t value, uint32_t fallback)
-{
-    return value == 0 ? fallback : value;
-}
 
 lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_options *options,
                                struct lapse_error *error)

@@ -80,7 +80,7 @@ const char *fake_edge_id(uint32_t number)
     return text;
 }
 
-static struct slice or_default(const char *text, const char *fallback)
+static struct slice text_or_default(const char *text, const char *fallback)
 {
     return slice_str(text == NULL ? fallback : text);
 }
@@ -94,10 +94,10 @@ static void grant_of(const struct fake_grant *fake, uint64_t revision, struct gr
     if (fake->extends != 0)
         grant->extends = id_of(fake->extends);
     grant->state = fake->state;
-    grant->subject = or_default(fake->subject, "user:dev1@example.com");
-    grant->resource = or_default(fake->resource, "db/prod/orders");
+    grant->subject = text_or_default(fake->subject, "user:dev1@example.com");
+    grant->resource = text_or_default(fake->resource, "db/prod/orders");
     grant->requester = slice_str(fake->requester);
-    grant->actions[0] = or_default(fake->action, "read");
+    grant->actions[0] = text_or_default(fake->action, "read");
     grant->n_actions = 1;
     grant->binding.spiffe_id = slice_str(fake->spiffe_id);
     if (fake->network != NULL)
