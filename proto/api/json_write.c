@@ -17,24 +17,13 @@ struct writing {
 
 /* --- Strings and bytes -------------------------------------------------------------------------------------------- */
 
-/* Returns the length of the UTF-8 character at the start of `text`, or 0 if it is invalid. */
-static size_t character_length(struct slice text)
-{
-    uint8_t first = text.data[0];
-    size_t len = first < 0x80 ? 1 : first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
-    if (len == 1)
-        return 1;
-    /* Control characters above U+007F are valid in JSON, although slice_is_text() rejects them. */
-    bool c1 = first == 0xC2 && text.len > 1 && text.data[1] >= 0x80 && text.data[1] < 0xA0;
-    return c1 ? 2 : text.len >= len && slice_is_text(slice_of(text.data, len), true) ? len : 0;
-}
-
 static json_t *repaired_text(struct slice text)
 {
     struct buf repaired;
     buf_init(&repaired, 3 * text.len);
     while (text.len > 0) {
-        size_t len = character_length(text);
+        uint32_t code;
+        size_t len = utf8_decode(text.data, text.data + text.len, &code);
         CHECK(lapse_is_ok(len == 0 ? buf_append(&repaired, "\xEF\xBF\xBD", 3) : buf_append(&repaired, text.data, len)));
         len = len == 0 ? 1 : len;
         text = slice_of(text.data + len, text.len - len);
