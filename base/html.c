@@ -2,28 +2,13 @@
 
 #include "base/text.h"
 
-static const char *entity_of(uint32_t c)
-{
-    switch (c) {
-    case '&':
-        return "&amp;";
-    case '<':
-        return "&lt;";
-    case '>':
-        return "&gt;";
-    case '"':
-        return "&quot;";
-    case '\'':
-        return "&#39;";
-    default:
-        return NULL;
-    }
-}
+static const char *const entities[UINT8_MAX + 1] = {
+    ['&'] = "&amp;", ['<'] = "&lt;", ['>'] = "&gt;", ['"'] = "&quot;", ['\''] = "&#39;"};
 
 static void put_escaped(FILE *out, char c)
 {
-    if (entity_of((unsigned char)c) != NULL)
-        fputs(entity_of((unsigned char)c), out);
+    if (entities[(uint8_t)c] != NULL)
+        fputs(entities[(uint8_t)c], out);
     else
         fputc(c, out);
 }
