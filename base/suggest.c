@@ -3,14 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/minmax.h"
+
 /* Maximum length of a name that is compared. Users do not type longer names. */
 #define NAME_MAX_LEN 63
-
-static size_t min3(size_t a, size_t b, size_t c)
-{
-    size_t ab = a < b ? a : b;
-    return ab < c ? ab : c;
-}
 
 /* Returns the Levenshtein distance, computed one row at a time. Both names have at most NAME_MAX_LEN characters. */
 static size_t edit_distance(const char *a, const char *b)
@@ -23,7 +19,7 @@ static size_t edit_distance(const char *a, const char *b)
         row[0] = i;
         for (size_t j = 1; j <= len_b; j++) {
             size_t above = row[j];
-            row[j] = min3(above + 1, row[j - 1] + 1, diagonal + (a[i - 1] != b[j - 1]));
+            row[j] = min_u64(min_u64(above, row[j - 1]) + 1, diagonal + (a[i - 1] != b[j - 1]));
             diagonal = above;
         }
     }

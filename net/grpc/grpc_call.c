@@ -14,6 +14,7 @@
 #include "net/grpc/grpc_http.h"
 #include "net/grpc/grpc_trace.h"
 #include "net/grpc/limits.h"
+#include "base/minmax.h"
 
 struct grpc_server_counters grpc_server_counters;
 
@@ -544,12 +545,8 @@ static int64_t deadline_due_ms(const struct grpc_call *call)
 
 int64_t grpc_call_due_ms(const struct grpc_call *call)
 {
-    int64_t due_ms = request_due_ms(call);
-    if (response_due_ms(call) < due_ms)
-        due_ms = response_due_ms(call);
-    if (call->http != NULL && grpc_http_due_ms(call) < due_ms)
-        due_ms = grpc_http_due_ms(call);
-    return deadline_due_ms(call) < due_ms ? deadline_due_ms(call) : due_ms;
+    const int64_t due_ms = min_i64(min_i64(request_due_ms(call), response_due_ms(call)), deadline_due_ms(call));
+    return call->http == NULL ? due_ms : min_i64(due_ms, grpc_http_due_ms(call));
 }
 
 bool grpc_call_handle_timeouts(struct grpc_call *call, int64_t now_ms)

@@ -46,11 +46,6 @@ static lapse_result read_token(const char *path, const char *text, struct authze
     return lapse_ok();
 }
 
-static bool begins_with(const char *text, const char *beginning)
-{
-    return strncmp(text, beginning, strlen(beginning)) == 0;
-}
-
 static lapse_result read_subject(const json_t *root, struct authzen_request *request, struct lapse_error *error)
 {
     const json_t *subject = NULL;
@@ -65,7 +60,8 @@ static lapse_result read_subject(const json_t *root, struct authzen_request *req
     if (strcmp(type, "token") == 0)
         return read_token("subject.id", id, request, error);
     size_t len = strlen(type);
-    bool whole = begins_with(id, "spiffe://") || (begins_with(id, type) && id[len] == ':');
+    bool whole = slice_starts_with(slice_str(id), slice_str("spiffe://")) ||
+                 (slice_starts_with(slice_str(id), slice_str(type)) && id[len] == ':');
     int written = whole ? snprintf(request->subject, sizeof request->subject, "%s", id)
                         : snprintf(request->subject, sizeof request->subject, "%s:%s", type, id);
     if (written < 0 || (size_t)written >= sizeof request->subject)

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "proto/api/descriptors_index.h"
+#include "base/arrays.h"
 
 enum {
     REQUEST_FILE_BY_FILENAME = 3,
@@ -109,11 +110,8 @@ static void put_service(struct wire_writer *writer, struct slice package, struct
 {
     char name[256];
     CHECK(package.len + 1 + service.len < sizeof name);
-    memcpy(name, package.data, package.len);
-    name[package.len] = '.';
-    memcpy(name + package.len + 1, service.data, service.len);
     size_t mark = wire_begin(writer, LIST_SERVICE);
-    wire_put_bytes(writer, SERVICE_NAME, slice_of(name, package.len + 1 + service.len));
+    wire_put_bytes(writer, SERVICE_NAME, slice_join(package, '.', service, name));
     wire_end(writer, mark);
 }
 

@@ -683,8 +683,6 @@ bool policy_still_allows(const struct policy *policy, const struct grant *grant)
                                            .now_ms = grant->requested_ms,
                                            .passes_on = !grant_id_is_zero(grant->parent),
                                            .long_ago = true};
-    struct query query = new_query(&policy, 1, &request);
-    struct search search = {0};
-    (void)search_policy(&search, policy, &query, NULL);
+    const struct search search = search_all(&policy, 1, &request);
     return search.denied.rule == NULL && search.allowed.rule != NULL;
 }
