@@ -34,11 +34,6 @@ struct bulk_revocation_run {
     uint32_t at; /* The first unprocessed match. */
 };
 
-static uint64_t requested_revision_of(const struct store *store, uint32_t slot)
-{
-    return u48_get(store_record(store, slot)->requested_revision);
-}
-
 /* Scan methods */
 
 static struct slice member_of(const struct store_filter *filter, int kind)
@@ -171,7 +166,7 @@ static string_id string_of(const struct bulk_revocation_entry *entry)
 static uint64_t order_of(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
 {
     if (entry->method == BULK_REVOCATION_BY_PARENT)
-        return requested_revision_of(store, slot);
+        return store_requested_revision(store, slot);
     return index_order(store, (enum index_kind)(entry->method - BULK_REVOCATION_BY_INDEX), string_of(entry), slot);
 }
 
@@ -280,7 +275,7 @@ static void collect_matches(const struct store *store, const struct bulk_revocat
     struct bulk_revocation_run run = {0};
     bool ascends = true;
     for (; count > 0 && (walk->next = slot_next_live(store, walk->next)) != 0; count--, walk->next++) {
-        uint64_t revision = requested_revision_of(store, walk->next);
+        uint64_t revision = store_requested_revision(store, walk->next);
         if (!bulk_revocation_covers(store, entry, walk->next))
             continue;
         ascends = ascends && (run.n == 0 || run.matches[run.n - 1].revision < revision);

@@ -163,17 +163,12 @@ static int compare_steps(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-static uint64_t requested_revision_of(const struct store *store, uint32_t slot)
-{
-    return u48_get(store_record(store, slot)->requested_revision);
-}
-
 static uint32_t sort_requests(const struct store *store, struct step *steps)
 {
     uint32_t n = 0;
     for (uint32_t slot = 1; slot < store->records.n_items; slot++)
-        if (requested_revision_of(store, slot) > 0)
-            steps[n++] = (struct step){.revision = requested_revision_of(store, slot), .slot = slot};
+        if (store_requested_revision(store, slot) > 0)
+            steps[n++] = (struct step){.revision = store_requested_revision(store, slot), .slot = slot};
     if (n > 0)
         qsort(steps, n, sizeof steps[0], compare_steps);
     return n;
@@ -208,7 +203,7 @@ static const char *link_parent(struct store *store, uint32_t slot)
     struct grant terms;
     slot_read_shared(store, slot, &terms);
     uint32_t extended = grant_id_is_zero(terms.extends) ? 0 : slot_find(store, terms.extends);
-    if (extended != 0 && requested_revision_of(store, extended) >= requested_revision_of(store, slot))
+    if (extended != 0 && store_requested_revision(store, extended) >= store_requested_revision(store, slot))
         return "an extension is older than the grant that it extends";
     extension_link(store, terms.extends, slot);
     if (!grant_id_is_zero(terms.task_id) && !grant_state_is_ended((enum grant_state)store_record(store, slot)->state)) {
@@ -221,7 +216,7 @@ static const char *link_parent(struct store *store, uint32_t slot)
     uint32_t parent = slot_find(store, terms.parent), depth = 1;
     if (parent == 0)
         return "a grant refers to a missing parent";
-    if (requested_revision_of(store, parent) >= requested_revision_of(store, slot))
+    if (store_requested_revision(store, parent) >= store_requested_revision(store, slot))
         return "a grant is older than its parent";
     for (uint32_t above = parent; above != 0; above = parent_index_parent(store, above))
         depth++;

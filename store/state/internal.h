@@ -190,6 +190,10 @@ static inline const struct grant_record *store_record(const struct store *store,
 {
     return record_at(store->records.slabs, slot);
 }
+static inline uint64_t store_requested_revision(const struct store *store, uint32_t slot)
+{
+    return u48_get(store_record(store, slot)->requested_revision);
+}
 static inline struct slice store_string(const struct store *store, string_id id)
 {
     return string_at(store->strings.chunks, id);
