@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/log_queue.h"
 #include "base/random.h"
-#include "client/integrations/common/catalog.h"
+#include "client/integrations/proxy/catalog.h"
 #include "client/limits.h"
 #include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/scan.h"
@@ -271,20 +271,11 @@ static void on_stop(struct enforcement_point *point, int signal)
         session_end_all(&proxy->host, "the proxy is restarting; please reconnect");
 }
 
-static void add_catalog(struct enforcement_point *point, struct point_catalog *served)
-{
-    const struct proxy_config *config = config_of(CONTAINER_OF(point, struct proxy, point));
-    served->catalog.connectable = config->address[0] != '\0';
-    for (const struct proxy_database *each = config->databases;
-         each < ARRAY_END(config->databases, config->n_databases); each++)
-        point_catalog_add(served, each->resource, each->roles, each->n_roles);
-}
-
 static void on_tick(struct enforcement_point *point)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct lapse_guard_status status;
-    catalog_sender_tick(&proxy->catalog, point, add_catalog);
+    catalog_sender_tick(&proxy->catalog, point, config_of(proxy));
     lapse_guard_get_status(point->guard, &status);
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
         session_host_renew_watchdog(&proxy->host, proxy->host.upstreams[i].watchdog);

@@ -5,23 +5,14 @@
  *    ^------rejected, then a delay---'
  *
  * All functions run on the point's loop. */
-#ifndef LAPSE_CLIENT_INTEGRATIONS_COMMON_CATALOG_H
-#define LAPSE_CLIENT_INTEGRATIONS_COMMON_CATALOG_H
+#ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_CATALOG_H
+#define LAPSE_CLIENT_INTEGRATIONS_PROXY_CATALOG_H
 
 #include <stdatomic.h>
 
-#include "client/integrations/common/databases.h"
+#include "client/integrations/proxy/config.h"
 #include "client/point/point.h"
 #include "client/rpc.h"
-
-/* A catalog under construction. It borrows all strings and must not be copied. */
-struct point_catalog {
-    struct lapse_catalog catalog;
-    struct lapse_catalog_entry entries[LIMIT_CATALOG_ENTRIES];
-    const char *actions[LIMIT_CATALOG_ENTRIES][LIMIT_CATALOG_ACTIONS];
-};
-void point_catalog_add(struct point_catalog *catalog, const char *resource, const struct database_role *roles,
-                       uint32_t n_roles);
 
 /* Zero-initialize it. */
 struct catalog_sender {
@@ -34,10 +25,9 @@ struct catalog_sender {
     enum lapse_code logged; /* The last result, so that a recurring failure is logged once. */
 };
 
-/* Sends the catalog if it is due. `fill` adds all resources that the program serves under its current settings. Call it
- * a few times per second. */
+/* Sends the catalog of `config` if it is due. Call it a few times per second. */
 void catalog_sender_tick(struct catalog_sender *sender, struct enforcement_point *point,
-                         void (*fill)(struct enforcement_point *point, struct point_catalog *catalog));
+                         const struct proxy_config *config);
 /* Makes the catalog due. Call it when the settings may have changed. */
 void catalog_sender_reset(struct catalog_sender *sender);
 /* Cancels a request that is in flight. */

@@ -1,4 +1,4 @@
-#include "client/integrations/common/catalog.h"
+#include "client/integrations/proxy/catalog.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -10,19 +10,6 @@
 
 _Static_assert(LIMIT_PROXY_DATABASES <= LIMIT_CATALOG_ENTRIES && LIMIT_DATABASE_ROLES <= LIMIT_CATALOG_ACTIONS,
                "a catalog must have capacity for all databases and roles of a point");
-
-void point_catalog_add(struct point_catalog *catalog, const char *resource, const struct database_role *roles,
-                       uint32_t n_roles)
-{
-    const size_t n = catalog->catalog.n_entries;
-    if (n_roles == 0)
-        return;
-    for (uint32_t i = 0; i < n_roles; i++)
-        catalog->actions[n][i] = roles[i].action;
-    catalog->entries[n] = (struct lapse_catalog_entry){resource, catalog->actions[n], n_roles};
-    catalog->catalog.entries = catalog->entries;
-    catalog->catalog.n_entries++;
-}
 
 static void on_response(void *arg, const struct lapse_roles_change *result, const struct lapse_error *error)
 {
@@ -48,8 +35,26 @@ static void handle_outcome(struct catalog_sender *sender)
     sender->again_ms = clock_boot_ms() + (is_transient ? RETRY_MS : SLOW_RETRY_MS);
 }
 
+static lapse_result send_catalog(struct catalog_sender *sender, const struct proxy_config *config,
+                                 struct lapse_error *error)
+{
+    struct lapse_catalog_entry entries[LIMIT_PROXY_DATABASES];
+    const char *actions[LIMIT_PROXY_DATABASES][LIMIT_DATABASE_ROLES];
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        const struct proxy_database *database = &config->databases[i];
+        for (uint32_t j = 0; j < database->n_roles; j++)
+            actions[i][j] = database->roles[j].action;
+        entries[i] = (struct lapse_catalog_entry){database->resource, actions[i], database->n_roles};
+    }
+    const struct lapse_set_catalog_args args = {.catalog = {.point = config->point.id,
+                                                            .connectable = config->address[0] != '\0',
+                                                            .entries = entries,
+                                                            .n_entries = config->n_databases}};
+    return lapse_set_catalog_async(sender->client, &args, 0, on_response, sender, NULL, error);
+}
+
 void catalog_sender_tick(struct catalog_sender *sender, struct enforcement_point *point,
-                         void (*fill)(struct enforcement_point *point, struct point_catalog *catalog))
+                         const struct proxy_config *config)
 {
     struct lapse_guard_status status;
     lapse_guard_get_status(point->guard, &status);
@@ -61,15 +66,10 @@ void catalog_sender_tick(struct catalog_sender *sender, struct enforcement_point
     if (sender->is_sent || !deciding || sender->client != NULL || clock_boot_ms() < sender->again_ms)
         return;
     const struct lapse_client_options options = point_client_options(point->config);
-    struct point_catalog served = {.catalog.point = point->config->id};
     struct lapse_error error;
-    fill(point, &served);
     sender->is_sent = true;
-    lapse_result result = lapse_client_new(&options, &sender->client, &error);
-    if (lapse_is_ok(result))
-        result = lapse_set_catalog_async(sender->client, &(struct lapse_set_catalog_args){.catalog = served.catalog}, 0,
-                                         on_response, sender, NULL, &error);
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(lapse_client_new(&options, &sender->client, &error)) ||
+        !lapse_is_ok(send_catalog(sender, config, &error)))
         on_response(sender, NULL, &error);
 }
 
