@@ -57,7 +57,6 @@ struct audit_verify {
     uint64_t epoch;        /* The latest allowed epoch, from the newest header. */
     uint64_t record_epoch; /* Epoch of the last record; 0 before the first. */
     struct audit_verdict verdict;
-    uint64_t nodes; /* One bit for each node that has signed a head. */
     /* The hashes of the most recent records, indexed by revision modulo the array's size. Revision 0 marks an unused
      * slot. */
     struct recent_hash recent[LIMIT_AUDIT_HASHES_RETAINED];
@@ -136,8 +135,6 @@ static lapse_result compare_head(struct audit_verify *verify, const struct ahead
             "record %" PRIu64 ": its hash differs from the head signed by node %" PRIu64
             " (%s); this record or an earlier one was modified, or the cluster was restored from a backup",
             head->revision, head->node_id, head->from);
-    if (head->node_id < 64)
-        verify->nodes |= 1ull << head->node_id;
     verify->verdict.expected_met += head->expected;
     if (head->revision >= verify->verdict.signed_to) {
         verify->verdict.signed_to = head->revision;
@@ -550,7 +547,6 @@ lapse_result audit_verify_end(struct audit_verify *verify, struct audit_verdict 
                           " signed them (%s); the export is truncated, or the cluster was restored from a backup",
                           verify->next, missing->revision, missing->node_id, missing->from);
     verify->verdict.last = verify->next - 1;
-    verify->verdict.nodes = (uint32_t)__builtin_popcountll(verify->nodes);
     *verdict = verify->verdict;
     return lapse_ok();
 }

@@ -32,7 +32,6 @@ struct audit_verdict {
     uint64_t signed_to; /* The newest revision that a valid head covers; 0 if there is none. */
     uint64_t signed_by; /* ID of the node that signed the newest valid head. */
     int64_t signed_ms;
-    uint32_t nodes;           /* Number of nodes that signed a head; IDs above 63 are not counted. */
     uint32_t expected_met;    /* Number of heads from audit_verify_expect that match their record. */
     uint32_t expected_before; /* Number of heads from audit_verify_expect that are older than the first record. */
     uint64_t newer; /* Number of records with unknown fields. Their bytes are verified, but not all their JSON. */

@@ -18,11 +18,11 @@
 struct report *report_new(int64_t from_ms, int64_t to_ms)
 {
     struct report *report = mem_calloc(1, sizeof *report);
-    json_t **const objects[] = {&report->counts,    &report->by_id,         &report->confirmed,     &report->reviewed,
-                                &report->leases,    &report->roles,         &report->eligibility,   &report->locks,
-                                &report->reviews,   &report->campaigns,     &report->sessions,      &report->ownerless,
-                                &report->not_ended, &report->open_receipts, &report->probe_targets, &report->tested,
-                                &report->scans,     &report->exposures,     &report->exposed_points};
+    json_t **const objects[] = {
+        &report->counts,    &report->by_id,       &report->confirmed,     &report->reviewed,      &report->leases,
+        &report->roles,     &report->eligibility, &report->locks,         &report->reviews,       &report->sessions,
+        &report->ownerless, &report->not_ended,   &report->open_receipts, &report->probe_targets, &report->tested,
+        &report->scans,     &report->exposures,   &report->exposed_points};
     for (size_t i = 0; i < ARRAY_LEN(objects); i++)
         *objects[i] = json_object();
     report->session_findings = json_array();
@@ -48,12 +48,12 @@ void report_free(struct report *report)
 {
     if (report == NULL)
         return;
-    json_t *const all[] = {report->counts,           report->by_id,         report->confirmed,     report->reviewed,
-                           report->leases,           report->roles,         report->eligibility,   report->locks,
-                           report->reviews,          report->campaigns,     report->sessions,      report->ownerless,
-                           report->session_findings, report->offboarded,    report->misused,       report->not_ended,
-                           report->open_receipts,    report->probe_targets, report->tested,        report->scans,
-                           report->exposures,        report->attestations,  report->exposed_points};
+    json_t *const all[] = {report->counts,        report->by_id,         report->confirmed,   report->reviewed,
+                           report->leases,        report->roles,         report->eligibility, report->locks,
+                           report->reviews,       report->sessions,      report->ownerless,   report->session_findings,
+                           report->offboarded,    report->misused,       report->not_ended,   report->open_receipts,
+                           report->probe_targets, report->tested,        report->scans,       report->exposures,
+                           report->attestations,  report->exposed_points};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     for (size_t i = 0; i < report->n_histories; i++)
@@ -400,8 +400,7 @@ static void handle_offboarded(struct report *report, const json_t *event)
 static void handle_event(struct report *report, const json_t *event)
 {
     json_t *point = audit_member(event, "point"), *roles = audit_member(event, "roles"),
-           *lock = audit_member(event, "lock"), *eligibility = audit_member(event, "eligibility"),
-           *campaign = audit_member(event, "campaign");
+           *lock = audit_member(event, "lock"), *eligibility = audit_member(event, "eligibility");
     if (audit_number(event, "time_ms") >= report->to_ms)
         return;
     /* A point that only checks access may reuse the ID of another point. Its events omit `termination`, because that
@@ -439,9 +438,6 @@ static void handle_event(struct report *report, const json_t *event)
     } else if (eligibility != NULL) {
         update_table(report->eligibility, audit_text(eligibility, "name"), eligibility,
                      has_type(event, "EVENT_ELIGIBILITY_ENDED"));
-    } else if (campaign != NULL) {
-        update_table(report->campaigns, audit_text(campaign, "name"), campaign,
-                     has_type(event, "EVENT_CAMPAIGN_ENDED"));
     } else if (has_type(event, "EVENT_STANDING_SCANNED")) {
         report_add_standing_scan(report, event);
     } else if (has_type(event, "EVENT_PROBE_RESULT")) {

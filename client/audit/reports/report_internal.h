@@ -43,9 +43,9 @@ struct report {
     json_t *confirmed; /* Complete barriers by ID: true, or the exposures that prevented their success. */
     json_t *reviewed;  /* A JSON object whose keys are the IDs of the grants with a closed review. */
     json_t *leases;    /* The lease of each point, by ID. */
-    json_t *roles, *eligibility, *locks, *reviews, *campaigns; /* The current objects, by name. */
-    json_t *sessions;                                          /* The open sessions, by ID and point. */
-    json_t *ownerless; /* Session events whose grant is not known yet, by grant. */
+    json_t *roles, *eligibility, *locks, *reviews; /* The current objects, by name. */
+    json_t *sessions;                              /* The open sessions, by ID and point. */
+    json_t *ownerless;                             /* Session events whose grant is not known yet, by grant. */
     /* JSON arrays of the session findings, the offboardings, and the break-glass reviews that found misuse. */
     json_t *session_findings, *offboarded, *misused;
     struct numbers barriers, receipts; /* Latencies in milliseconds. */
