@@ -201,6 +201,13 @@ lapse_result point_config_check(const struct point_config *config, struct lapse_
                       "[cluster] %s", inner.message);
 }
 
+lapse_result point_set_resource(const struct setting *setting, const char *value, void *config,
+                                struct lapse_error *error)
+{
+    lapse_result result = resource_validate(slice_str(value), false, error);
+    return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
+}
+
 lapse_result point_set_action(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     lapse_result result = action_validate(slice_str(value), error);

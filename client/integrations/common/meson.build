@@ -2,7 +2,6 @@
 database_deps = [point_dep, client_dep, postgres_dep, pq_dep]
 database_dep = declare_dependency(dependencies: database_deps, link_with: static_library('lapse-database',
   files(
-    'databases.c',
     'pg_locks.c',
     'pg_residual_access.c',
     'server_fingerprint.c',

@@ -28,6 +28,22 @@ static void set_problem(struct scanner_scan *scan, const char *what, const char 
 
 /* --- Leavers ------------------------------------------------------------------------------------------------------ */
 
+/* Writes the subject that owns `account` according to the template `user`. Returns false if the account does not
+ * match. */
+static bool find_subject(const char *user, const char *account, char out[LIMIT_SUBJECT + 1])
+{
+    const char *at = strstr(user, DATABASES_NAME);
+    size_t len = strlen(account), before = at == NULL ? 0 : (size_t)(at - user);
+    if (at == NULL)
+        return false;
+    const char *after = at + sizeof DATABASES_NAME - 1;
+    if (len <= before + strlen(after) || strncmp(account, user, before) != 0 ||
+        strcmp(account + len - strlen(after), after) != 0)
+        return false;
+    (void)snprintf(out, LIMIT_SUBJECT + 1, "user:%.*s", (int)(len - before - strlen(after)), account + before);
+    return true;
+}
+
 /* Queries the cluster for leavers among the next batch of `accounts`, which maps account names to subjects. Advances
  * `*at`. */
 static lapse_result add_some_leavers(struct scanner_scan *scan, json_t *accounts, void **at, struct lapse_error *error)
@@ -59,7 +75,7 @@ static lapse_result add_leavers(struct scanner_scan *scan, struct lapse_error *e
     for (size_t i = 0; i < scan->findings.n; i++) {
         const char *name = scan->findings.all[i].name;
         /* jansson rejects names that are not UTF-8. No subject has such a name. */
-        if (name != NULL && databases_subject_of(scan->target->database->user, name, subject) &&
+        if (name != NULL && find_subject(scan->target->database->user, name, subject) &&
             !text_has_hidden(slice_str(subject)))
             (void)json_object_set_new(accounts, name, json_string(subject));
     }
