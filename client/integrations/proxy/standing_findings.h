@@ -41,22 +41,6 @@ struct standing_settings {
     char expected_superusers[STANDING_EXPECTED_SIZE]; /* Accounts whose superuser privileges are expected too. */
 };
 
-/* Rows of a settings table, for a struct with a member `standing`. */
-#define STANDING_SETTINGS(type)                                                                                        \
-    {NULL,                                                                                                             \
-     "standing-interval-ms",                                                                                           \
-     setting_number,                                                                                                   \
-     SETTING_MEMBER(type, standing.every_ms),                                                                          \
-     .fallback = "600000",                                                                                             \
-     .min = 100,                                                                                                       \
-     .max = LIMIT_STANDING_EVERY_MS,                                                                                   \
-     .live = true},                                                                                                    \
-        {NULL, "expected", setting_text, SETTING_MEMBER(type, standing.expected), .fallback = "", .live = true},       \
-    {                                                                                                                  \
-        NULL, "expected-superusers", setting_text, SETTING_MEMBER(type, standing.expected_superusers), .fallback = "", \
-            .live = true                                                                                               \
-    }
-
 struct scanner_finding {
     enum finding_kind kind;
     char *name;             /* The account's raw name, or NULL for PUBLIC. */
