@@ -316,7 +316,7 @@ static void find_problems(struct enforcement_point *point, struct point_problems
 static void write_metrics(void *point, struct exposition *page)
 {
     const struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
-    scanners_write_metrics(proxy->scanners, LIMIT_PROXY_DATABASES, page);
+    scanners_write_metrics(proxy->scanners, proxy->registered->n_databases, page);
     statement_logs_write_metrics(proxy->statement_logs, page);
 }
 

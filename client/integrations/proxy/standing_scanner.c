@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/log_queue.h"
 #include "base/minmax.h"
 #include "base/thread.h"
@@ -75,14 +76,6 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
     return went_well;
 }
 
-static struct timespec from_now(clockid_t clock, int64_t ms)
-{
-    struct timespec at;
-    CHECK(clock_gettime(clock, &at) == 0);
-    const int64_t ns = at.tv_nsec + ms * 1000000;
-    return (struct timespec){.tv_sec = at.tv_sec + ns / 1000000000, .tv_nsec = ns % 1000000000};
-}
-
 static void *run_scanner(void *arg)
 {
     struct scanner *scanner = arg;
@@ -100,7 +93,8 @@ static void *run_scanner(void *arg)
         const struct standing_target target = {&copy->database, &copy->point};
         const int64_t every_ms = copy->database.standing.every_ms;
         const bool went_well = scan_once(scanner, &target, &logged);
-        const struct timespec until = from_now(CLOCK_MONOTONIC, went_well ? every_ms : min_i64(every_ms, RETRY_MS));
+        const struct timespec until =
+            clock_moment_after((uint32_t)(went_well ? every_ms : min_i64(every_ms, RETRY_MS)));
         pthread_mutex_lock(&scanner->lock);
         while (!scanner->stops && scanner->next == NULL &&
                pthread_cond_clockwait(&scanner->wake, &scanner->lock, CLOCK_MONOTONIC, &until) == 0)
@@ -116,8 +110,6 @@ static void *run_scanner(void *arg)
 
 void scanner_update(struct scanner *scanner, struct standing_target target)
 {
-    if (scanner == NULL)
-        return;
     struct copy *copy = mem_alloc(sizeof *copy);
     copy->point = *target.point;
     copy->database = *target.database;
@@ -150,7 +142,9 @@ static void exit_immediately(int status, void *arg)
 
 void scanners_stop(struct scanner *const *scanners, uint32_t n)
 {
-    const struct timespec until = from_now(CLOCK_REALTIME, 1000);
+    struct timespec until;
+    CHECK(clock_gettime(CLOCK_REALTIME, &until) == 0);
+    until.tv_sec++;
     for (uint32_t i = 0; i < n; i++) {
         struct scanner *scanner = scanners[i];
         if (scanner == NULL)
@@ -174,8 +168,6 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
     exposition_metric(page, "lapse_standing_scan_complete", "gauge",
                       "1 if the last scan for standing access was complete and the cluster has stored its result");
     for (uint32_t i = 0; i < n; i++) {
-        if (scanners[i] == NULL)
-            continue;
         pthread_mutex_lock(&scanners[i]->lock);
         exposition_sample(page, "lapse_standing_scan_complete", scanners[i]->label, scanners[i]->is_complete);
         pthread_mutex_unlock(&scanners[i]->lock);
@@ -184,8 +176,6 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
                       "Database privileges that accounts hold without a Lapse grant, as of the last scan that could "
                       "query the database");
     for (uint32_t i = 0; i < n; i++) {
-        if (scanners[i] == NULL)
-            continue;
         pthread_mutex_lock(&scanners[i]->lock);
         for (int row = 0; row < 2 * FINDING_KINDS && scanners[i]->has_counts; row++) {
             (void)snprintf(labels, sizeof labels, "%s,kind=\"%s\",expected=\"%s\"", scanners[i]->label,

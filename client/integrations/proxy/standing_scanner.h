@@ -20,12 +20,12 @@ struct standing_target {
 
 struct scanner;
 struct scanner *scanner_start(struct standing_target target);
-/* Applies new settings for the same database, and triggers a scan. Does not wait. Accepts NULL. */
+/* Applies new settings for the same database, and triggers a scan. Does not wait. */
 void scanner_update(struct scanner *scanner, struct standing_target target);
 /* Stops the scanners before the process exits, and waits at most one second in total. A scan that hangs is abandoned,
  * and exit(3) then skips the libraries' cleanup. Any element may be NULL. */
 void scanners_stop(struct scanner *const *scanners, uint32_t n);
-/* Thread-safe. Any element may be NULL. */
+/* Thread-safe. */
 void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct exposition *page);
 
 /* Runs one scan for --check and formats it as human-readable lines. It reports nothing to the cluster. Returns false if
