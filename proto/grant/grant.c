@@ -127,7 +127,7 @@ bool resource_covers(struct slice pattern, struct slice path)
 {
     if (slice_equal(pattern, path))
         return path.len > 0;
-    if (pattern.len == 0 || pattern.data[pattern.len - 1] != '*')
+    if (!pattern_is_prefix(pattern))
         return false;
     if (pattern.len == 1)
         return path.len > 0;

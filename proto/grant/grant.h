@@ -214,6 +214,11 @@ bool resource_covers(struct slice pattern, struct slice path);
 /* Returns true if two patterns or paths have a path in common, for example a grant's resource and a resource that an
  * enforcement point guards. */
 bool resource_overlaps(struct slice a, struct slice b);
+/* Returns true if a pattern of resources or principals ends in an asterisk, and thus matches by prefix. */
+static inline bool pattern_is_prefix(struct slice pattern)
+{
+    return pattern.len > 0 && pattern.data[pattern.len - 1] == '*';
+}
 /* Returns true if a scope and a resource have a path in common. A scope is a sorted list of unique patterns, separated
  * by spaces. An empty scope overlaps nothing. */
 bool scope_overlaps(struct slice scope, struct slice resource);

@@ -95,7 +95,7 @@ lapse_result principal_validate(struct slice principal, const char *field, struc
 
 lapse_result member_validate(struct slice member, struct lapse_error *error)
 {
-    if (member.len > 1 && member.data[member.len - 1] == '*')
+    if (member.len > 1 && pattern_is_prefix(member))
         member.len--;
     return principal_validate(member, "member", error);
 }
@@ -205,7 +205,7 @@ lapse_result resource_validate(struct slice resource, bool pattern, struct lapse
     if (!lapse_is_ok(result))
         return result;
     struct slice path = resource;
-    if (pattern && path.data[path.len - 1] == '*') {
+    if (pattern && pattern_is_prefix(path)) {
         if (path.len == 1)
             return lapse_ok();
         if (path.data[path.len - 2] == '/')

@@ -106,7 +106,7 @@ static enum name_kind split_name(struct name *name, struct slice own)
 
 static struct name name_of(struct slice text)
 {
-    bool open = text.len > 0 && text.data[text.len - 1] == '*';
+    bool open = pattern_is_prefix(text);
     return (struct name){slice_of(text.data, text.len - open), open};
 }
 

@@ -156,19 +156,14 @@ bool eligibility_covers(const struct eligibility *e, struct slice resource, cons
     return covered;
 }
 
-static bool is_prefix(struct slice pattern)
-{
-    return pattern.len > 0 && pattern.data[pattern.len - 1] == '*';
-}
-
 /* Returns true if `pattern` matches every principal that `member` can match. If `member` is a prefix, its asterisk is
  * replaced with a character that occurs in no name or pattern. */
 static bool covers_member(struct slice pattern, struct slice member)
 {
     uint8_t sample[LIMIT_PRINCIPAL + 1];
-    if (!is_prefix(member))
+    if (!pattern_is_prefix(member))
         return principal_matches(pattern, member);
-    if (!is_prefix(pattern) || member.len > sizeof sample)
+    if (!pattern_is_prefix(pattern) || member.len > sizeof sample)
         return false;
     memcpy(sample, member.data, member.len);
     sample[member.len - 1] = 1;

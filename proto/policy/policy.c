@@ -6,7 +6,7 @@ bool principal_matches(struct slice pattern, struct slice principal)
 {
     if (pattern.len == 0 || principal.len == 0)
         return false;
-    if (pattern.data[pattern.len - 1] == '*')
+    if (pattern_is_prefix(pattern))
         return slice_starts_with(principal, slice_of(pattern.data, pattern.len - 1));
     return slice_equal(pattern, principal);
 }

@@ -328,8 +328,7 @@ static lapse_result require_responsible(const struct requirement *at, const stru
         return lapse_ok();
     const struct slice first = at->rule->responsible.items[0];
     const bool is_open = terms->responsible.len == 0 || terms->responsible_by == RESPONSIBLE_BY_REQUESTER;
-    if (is_open && !request->granted && !request->long_ago && principal_is_person(first) &&
-        first.data[first.len - 1] != '*')
+    if (is_open && !request->granted && !request->long_ago && principal_is_person(first) && !pattern_is_prefix(first))
         return lapse_ok();
     if (terms->responsible.len == 0)
         return UNMET(at, "the request needs a responsible person who matches a pattern such as %.*s; specify one",
@@ -350,7 +349,7 @@ void policy_fill_responsible(const struct policy_rule *rule, const struct policy
 static lapse_result require_terms(const struct requirement *at, const struct policy_request *request)
 {
     const struct grant *terms = request->terms;
-    if (at->rule->no_wildcards && terms->resource.len > 0 && terms->resource.data[terms->resource.len - 1] == '*')
+    if (at->rule->no_wildcards && pattern_is_prefix(terms->resource))
         return UNMET(at, "%s", "no wildcard is allowed; request one resource by its full name");
     lapse_result result = request->previews ? lapse_ok() : require_duration(at, request);
     if (lapse_is_ok(result))

@@ -58,7 +58,7 @@ static lapse_result principal_pattern(struct slice pattern, struct lapse_error *
 {
     if (pattern.len == 1 && pattern.data[0] == '*')
         return lapse_ok();
-    if (pattern.len == 0 || pattern.data[pattern.len - 1] != '*')
+    if (!pattern_is_prefix(pattern))
         return principal_validate(pattern, "pattern", error);
     pattern.len--;
     if (ends_in_domain(pattern))
@@ -166,8 +166,7 @@ static lapse_result check_text(struct site *site, const char *member, const stru
 static bool is_open(const struct policy_step *step)
 {
     for (uint32_t i = 0; i < step->approvers.n; i++)
-        if (step->approvers.items[i].data[step->approvers.items[i].len - 1] == '*' ||
-            principal_is_group(step->approvers.items[i]))
+        if (pattern_is_prefix(step->approvers.items[i]) || principal_is_group(step->approvers.items[i]))
             return true;
     return step->approvers.n == 0;
 }
@@ -176,7 +175,7 @@ static bool is_open(const struct policy_step *step)
 static struct slice only_requester(const struct policy_rule *rule)
 {
     const struct policy_patterns *requesters = &rule->requesters;
-    bool one = requesters->n == 1 && requesters->items[0].data[requesters->items[0].len - 1] != '*';
+    bool one = requesters->n == 1 && !pattern_is_prefix(requesters->items[0]);
     return one && !rule->self_approval ? requesters->items[0] : (struct slice){0};
 }
 

@@ -43,7 +43,7 @@ static struct slice member_of(const struct store_filter *filter, int kind)
         [INDEX_POLICY] = filter->policy,   [INDEX_APPROVER] = filter->approver,
     };
     struct slice member = members[kind];
-    bool subtree = kind == INDEX_RESOURCE && member.len > 0 && member.data[member.len - 1] == '*';
+    bool subtree = kind == INDEX_RESOURCE && pattern_is_prefix(member);
     return subtree ? (struct slice){0} : member;
 }
 

@@ -65,7 +65,7 @@ void movers_lost(struct apply *apply, struct slice member)
     struct mover_name name;
     if (store_live(store) + store->objects.kinds[OBJECT_HELD].n == 0)
         return;
-    if (principal_is_group(member) || member.data[member.len - 1] == '*') {
+    if (principal_is_group(member) || pattern_is_prefix(member)) {
         movers_request_round(store);
         return;
     }

@@ -44,8 +44,8 @@ struct search {
 static void match_pattern(void *arg, struct slice pattern)
 {
     struct search *search = arg;
-    bool everybody = pattern.data[pattern.len - 1] == '*' &&
-                     slice_starts_with(slice_str("user:"), slice_of(pattern.data, pattern.len - 1));
+    bool everybody =
+        pattern_is_prefix(pattern) && slice_starts_with(slice_str("user:"), slice_of(pattern.data, pattern.len - 1));
     search->found = search->found || (!everybody && principal_matches(pattern, search->name));
 }
 

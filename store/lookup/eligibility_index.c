@@ -35,7 +35,7 @@ struct eligibility_index {
 
 static struct key key_of_member(struct slice member)
 {
-    bool prefix = member.data[member.len - 1] == '*';
+    bool prefix = pattern_is_prefix(member);
     return (struct key){prefix ? KEY_PREFIX : KEY_MEMBER, slice_of(member.data, member.len - prefix)};
 }
 

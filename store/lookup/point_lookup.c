@@ -74,7 +74,7 @@ void point_owner_follow(struct store *store, struct slice id)
 bool point_owners_have_catalogs(const struct store *store, struct slice member)
 {
     const struct sorted_list *owners = &store->points.owners;
-    const struct slice stem = slice_of(member.data, member.len - (member.data[member.len - 1] == '*'));
+    const struct slice stem = slice_of(member.data, member.len - pattern_is_prefix(member));
     uint32_t first = sorted_list_lower_bound(owners, point_owner_is_before, &(struct object){.value = stem}), i = first;
     for (; i < owners->n && principal_matches(member, point_owner_of(sorted_list_at(owners, i))->value); i++)
         if (object_find(&store->objects, OBJECT_CATALOG, point_owner_of(sorted_list_at(owners, i))->name) == NULL)

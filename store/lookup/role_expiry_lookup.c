@@ -44,7 +44,7 @@ bool role_expiries_is_lasting_operator(const struct store *store, struct slice m
 
 static bool is_dependable_operator(const struct store *store, struct slice member, int64_t now_ms)
 {
-    return role_expiries_is_lasting_operator(store, member) && member.data[member.len - 1] != '*' &&
+    return role_expiries_is_lasting_operator(store, member) && !pattern_is_prefix(member) &&
            !principal_is_group(member) && locks_of_principal(store, member, now_ms) == NULL;
 }
 

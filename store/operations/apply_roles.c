@@ -44,8 +44,7 @@ static lapse_result check_binding(struct apply *apply, const struct command_set_
                           "in an asterisk instead",
                           LIMIT_ROLE_BINDINGS);
     /* The reports of probers are trusted, so the role must not be obtainable through a self-chosen name or a group. */
-    if ((change->roles & ROLE_PROBER) != 0 &&
-        (principal_is_group(change->member) || change->member.data[change->member.len - 1] == '*'))
+    if ((change->roles & ROLE_PROBER) != 0 && (principal_is_group(change->member) || pattern_is_prefix(change->member)))
         return lapse_fail(
             apply_error(apply), LAPSE_INVALID_ARGUMENT,
             "the prober role cannot be assigned to a group or a name prefix; assign it to each probe by name");

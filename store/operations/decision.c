@@ -30,7 +30,7 @@ static bool has_approvers(const struct apply *apply, const struct grant *terms, 
         struct slice member = role_member(&roles->entries[i]);
         if ((roles->entries[i].roles & ROLE_APPROVER) == 0)
             continue;
-        if (member.data[member.len - 1] == '*' || principal_is_group(member) || has_group(step->approvers))
+        if (pattern_is_prefix(member) || principal_is_group(member) || has_group(step->approvers))
             return true;
         bool own = slice_equal(member, apply->command->principal) || slice_equal(member, terms->responsible);
         bool subject = slice_equal(member, terms->subject);

@@ -69,7 +69,7 @@ static void visit_locked_people(const struct store *store, struct visiting *visi
 {
     char prefix[LOCK_NAME_SIZE], nearest[LOCK_NAME_SIZE];
     struct slice name = visiting->name;
-    name.len -= name.data[name.len - 1] == '*';
+    name.len -= pattern_is_prefix(name);
     visit_nearby_locks(store, lock_name(LOCK_SUBJECT, slice_str(""), prefix), lock_name(LOCK_SUBJECT, name, nearest),
                        visiting);
     visit_nearby_locks(store, slice_str(LEAVER_LOCK_PREFIX), locks_format_leaver_name(name, nearest), visiting);

@@ -96,7 +96,7 @@ static void search_nearby(struct remaining_search *search, struct slice name, st
 {
     char below[LIMIT_RESOURCE];
     search_pattern(search, name, resource);
-    if (resource.data[resource.len - 1] == '*' || resource.len + 2 > sizeof below)
+    if (pattern_is_prefix(resource) || resource.len + 2 > sizeof below)
         return;
     memcpy(below, resource.data, resource.len);
     below[resource.len] = '/';

@@ -82,11 +82,6 @@ static void count_other(void *arg, const struct object *object, const struct eli
     count->n += slice_equal(eligibility->member, count->member) && !slice_equal(object->name, count->name);
 }
 
-static bool is_prefix(struct slice member)
-{
-    return member.data[member.len - 1] == '*';
-}
-
 static lapse_result check_capacity(struct apply *apply, const struct eligibility *eligibility, bool replaces)
 {
     const struct store *store = apply->store;
@@ -95,7 +90,7 @@ static lapse_result check_capacity(struct apply *apply, const struct eligibility
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "the cluster has reached the limit of %u eligibilities; remove some, or use name prefixes",
                           LIMIT_ELIGIBILITIES);
-    if (!is_prefix(eligibility->member))
+    if (!pattern_is_prefix(eligibility->member))
         eligibility_each_of(store, eligibility->member, count_other, &count);
     if (count.n >= LIMIT_ELIGIBILITIES_PER_MEMBER)
         return lapse_fail(
@@ -126,7 +121,8 @@ bool eligibility_is_own(const struct apply *apply, struct slice member)
  * replaced, or NULL. */
 static lapse_result check_own(struct apply *apply, const struct eligibility *eligibility, const struct eligibility *was)
 {
-    if (!is_prefix(eligibility->member) && accounts_same(apply->store, eligibility->member, apply->command->principal))
+    if (!pattern_is_prefix(eligibility->member) &&
+        accounts_same(apply->store, eligibility->member, apply->command->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "you cannot make yourself eligible; ask another operator");
     bool own =

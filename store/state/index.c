@@ -249,7 +249,7 @@ bool index_visit_scope(const struct store *store, struct slice scope, uint32_t m
                        bool (*visit)(void *arg, uint32_t slot), void *arg)
 {
     for (struct slice pattern, covering; scope_next(&scope, &pattern);) {
-        const bool is_subtree = pattern.data[pattern.len - 1] == '*';
+        const bool is_subtree = pattern_is_prefix(pattern);
         struct patterns patterns;
         patterns_begin(&patterns, pattern);
         while (patterns_next(&patterns, &covering))
@@ -278,7 +278,7 @@ const struct index_list *index_next_in_scope(const struct store *store, struct s
         /* Skip to the next pattern that covers a part of the scope, or to the start of the next subtree. */
         uint32_t next = UINT32_MAX;
         for (struct slice rest = scope, pattern; scope_next(&rest, &pattern);) {
-            struct slice start = slice_of(pattern.data, pattern.len - (pattern.data[pattern.len - 1] == '*'));
+            struct slice start = slice_of(pattern.data, pattern.len - pattern_is_prefix(pattern));
             struct patterns patterns;
             patterns_begin(&patterns, pattern);
             do {

@@ -323,8 +323,8 @@ static bool search_subtree(struct range *range, uint32_t item)
 static bool search_policy(const struct store *store, struct subject_search *search, uint32_t root, string_id policy)
 {
     const struct slice resource = search->resource;
-    const bool is_subtree = resource.len > 0 && resource.data[resource.len - 1] == '*' &&
-                            (resource.len == 1 || resource.data[resource.len - 2] == '/');
+    const bool is_subtree =
+        pattern_is_prefix(resource) && (resource.len == 1 || resource.data[resource.len - 2] == '/');
     struct range range = {store, search, policy, slice_of(resource.data, resource.len - is_subtree),
                           .is_prefix = is_subtree || resource.len == 0};
     struct patterns patterns;

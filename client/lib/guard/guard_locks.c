@@ -27,7 +27,7 @@ static uint64_t hash_principal(uint64_t seed, struct slice principal)
 
 static uint64_t hash_resource(uint64_t seed, struct slice resource)
 {
-    bool pattern = resource.data[resource.len - 1] == '*';
+    bool pattern = pattern_is_prefix(resource);
     return XXH3_64bits_withSeed(resource.data, pattern ? resource.len - 1 : resource.len,
                                 seed + (pattern ? SALT_BELOW : SALT_PATH));
 }
@@ -411,8 +411,7 @@ bool guard_lock_set_denies(const struct guard_lock_set *set, const struct grant_
         return true;
     if (!set->has_resources || query->resource.len == 0)
         return false;
-    return query->resource.data[query->resource.len - 1] == '*' ? denied_by_subtree(set, NULL, query)
-                                                                : denied_by_path(set, query);
+    return pattern_is_prefix(query->resource) ? denied_by_subtree(set, NULL, query) : denied_by_path(set, query);
 }
 
 bool guard_lock_set_newly_denies(const struct guard_lock_set *set, const struct guard_lock_set *earlier,

@@ -28,11 +28,6 @@ static uint64_t hash_key(enum key_kind kind, struct slice key)
     return hash_keyed(key) + kind;
 }
 
-static bool is_subtree(struct slice resource)
-{
-    return resource.len > 0 && resource.data[resource.len - 1] == '*';
-}
-
 /* Writes the hashes of the indexed subtrees that contain the resource, outermost first. Returns their number. */
 static uint32_t hash_enclosing_subtrees(struct slice resource, uint64_t *hashes)
 {
@@ -54,8 +49,8 @@ static uint32_t hash_session(const struct lapse_guard_session *session, uint64_t
     const struct slice logins[] = {query->key, query->token_login_key}, resource = query->resource;
     uint32_t n = hash_enclosing_subtrees(resource, hashes);
     hashes[n++] = hash_key(KEY_ID, slice_of(session->id, sizeof session->id));
-    hashes[n++] = is_subtree(resource) ? hash_key(KEY_SUBTREE, slice_of(resource.data, resource.len - 1))
-                                       : hash_key(KEY_PATH, resource);
+    hashes[n++] = pattern_is_prefix(resource) ? hash_key(KEY_SUBTREE, slice_of(resource.data, resource.len - 1))
+                                              : hash_key(KEY_PATH, resource);
     for (size_t i = 0; i < ARRAY_LEN(principals); i++)
         if (principals[i].len > 0)
             hashes[n++] = hash_key(KEY_NAME, principals[i]);
@@ -166,7 +161,7 @@ bool session_index_visit_locked(const struct session_index *index, const struct 
     }
     uint64_t subtrees[SESSION_INDEX_DEPTH];
     const uint32_t depth = hash_enclosing_subtrees(target, subtrees);
-    if (!is_subtree(target))
+    if (!pattern_is_prefix(target))
         visit_hash(index, hash_key(KEY_PATH, target), visit, arg);
     else if (depth > 0)
         visit_hash(index, subtrees[depth - 1], visit, arg);
