@@ -8,7 +8,6 @@
 
 #include "base/check.h"
 #include "net/host_port.h"
-#include "net/tls/tls.h"
 #include "proto/command/exposure.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
@@ -187,9 +186,14 @@ lapse_result point_config_load_client(const char *file, const struct settings_pa
     return load_with_table(file, table, others, n, config, error);
 }
 
+struct tls_files point_config_files(const struct point_config *config)
+{
+    return (struct tls_files){.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
+}
+
 lapse_result point_config_check(const struct point_config *config, struct lapse_error *error)
 {
-    const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
+    const struct tls_files files = point_config_files(config);
     struct tls_identity *identity = NULL;
     struct lapse_error inner;
     lapse_result result = tls_identity_load(&files, &identity, &inner);

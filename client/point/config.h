@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/settings.h"
 #include "client/point/metrics_allowlist.h"
+#include "net/tls/tls.h"
 
 #define AGENT_PATH_SIZE 512
 
@@ -54,6 +55,8 @@ lapse_result point_config_finish(const char *file, struct point_config *config,
  * effect. */
 lapse_result point_config_resolve_stale(const char *file, struct point_config *config, enum end_when_stale fallback,
                                         struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns the paths of the certificate, its key and the CA certificates. They point into `config`. */
+struct tls_files point_config_files(const struct point_config *config);
 /* Checks that the certificate, its key and the CA certificates are usable. Returns UNAUTHENTICATED if the certificate
  * has expired, UNAVAILABLE if a file is missing or incomplete (net/tls/pem_file.h), or else FAILED_PRECONDITION. */
 lapse_result point_config_check(const struct point_config *config, struct lapse_error *error) LAPSE_MUST_USE;

@@ -689,13 +689,6 @@ void http_listener_tick(struct http_listener *front)
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */
 
-static lapse_result load_identity(const struct point_config *config, struct tls_identity **identity,
-                                  struct lapse_error *error)
-{
-    const struct tls_files files = {.certificate = config->certificate, .key = config->key, .ca_file = config->ca_file};
-    return tls_identity_load(&files, identity, error);
-}
-
 void http_listener_renewed(struct http_listener *front, struct tls_identity *identity)
 {
     if (front == NULL || front->tls == NULL || identity == front->identity)
@@ -718,7 +711,8 @@ static lapse_result listen_with_tls(struct http_listener *front, uv_loop_t *loop
                                         .send_max = LIMIT_MCP_AGENT_BYTES,
                                         .pending_max = LIMIT_MCP_PENDING_CONNECTIONS};
     (void)snprintf(host, sizeof host, "%.*s", (int)parts.host.len, (const char *)parts.host.data);
-    lapse_result result = load_identity(&front->config->point, &front->identity, error);
+    const struct tls_files files = point_config_files(&front->config->point);
+    lapse_result result = tls_identity_load(&files, &front->identity, error);
     if (lapse_is_ok(result))
         result = tls_listen(loop, host, (uint16_t)parts.port, TLS_PORT_ALONE, front->identity, &options, on_tls_accept,
                             front, &front->tls, error);

@@ -125,7 +125,7 @@ static lapse_result renew_identity(struct prober *prober, const struct tls_files
 static lapse_result ensure_client(struct prober *prober, struct lapse_error *error)
 {
     const struct lapse_client_options options = point_client_options(&prober->config->cluster);
-    const struct tls_files files = {.certificate = options.certificate, .key = options.key, .ca_file = options.ca_file};
+    const struct tls_files files = point_config_files(&prober->config->cluster);
     CHECK(pthread_mutex_lock(&prober->lock) == 0);
     struct tls_identity *previous = prober->identity != NULL ? tls_identity_ref(prober->identity) : NULL;
     lapse_result result = renew_identity(prober, &files, error);

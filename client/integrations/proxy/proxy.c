@@ -164,14 +164,6 @@ static void before_poll(uv_prepare_t *prepare)
 
 /* --- The port ----------------------------------------------------------------------------------------------------- */
 
-static lapse_result load_identity(const struct proxy_config *config, struct tls_identity **identity,
-                                  struct lapse_error *error)
-{
-    const struct tls_files files = {
-        .certificate = config->point.certificate, .key = config->point.key, .ca_file = config->point.ca_file};
-    return tls_identity_load(&files, identity, error);
-}
-
 static bool is_load_balancer(void *proxy, const char *host)
 {
     return network_list_contains(&config_of(proxy)->load_balancers, host);
@@ -200,7 +192,8 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
                                         .foreign_clients = true,
                                         .accepts_tls12 = true};
     (void)snprintf(host, sizeof host, "%.*s", (int)parts.host.len, (const char *)parts.host.data);
-    lapse_result result = load_identity(config, &proxy->identity, error);
+    const struct tls_files files = point_config_files(&config->point);
+    lapse_result result = tls_identity_load(&files, &proxy->identity, error);
     if (lapse_is_ok(result))
         result = tls_listen(&proxy->point.loop, host, port, TLS_PORT_ALONE, proxy->identity, &options, session_accept,
                             &proxy->host, &proxy->listener, error);
