@@ -38,7 +38,6 @@ struct proxy {
     const struct proxy_config *registered; /* The configuration at startup. */
     struct session_host host;
     struct statement_logs *statement_logs;
-    struct tls_identity *identity;
     struct tls_listener *listener; /* NULL after the proxy has stopped listening. */
     struct proxy_protocol proxy_protocol;
     uv_prepare_t before_poll;
@@ -193,10 +192,12 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
                                         .accepts_tls12 = true};
     (void)snprintf(host, sizeof host, "%.*s", (int)parts.host.len, (const char *)parts.host.data);
     const struct tls_files files = point_config_files(&config->point);
-    lapse_result result = tls_identity_load(&files, &proxy->identity, error);
+    struct tls_identity *identity = NULL;
+    lapse_result result = tls_identity_load(&files, &identity, error);
     if (lapse_is_ok(result))
-        result = tls_listen(&proxy->point.loop, host, port, TLS_PORT_ALONE, proxy->identity, &options, session_accept,
+        result = tls_listen(&proxy->point.loop, host, port, TLS_PORT_ALONE, identity, &options, session_accept,
                             &proxy->host, &proxy->listener, error);
+    tls_identity_unref(identity);
     if (!lapse_is_ok(result))
         return result;
     proxy->proxy_protocol = (struct proxy_protocol){
@@ -209,11 +210,8 @@ static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *
 static void on_renewed(struct enforcement_point *point)
 {
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
-    struct tls_identity *fresh = tls_identity_ref(point->identity);
     if (proxy->listener != NULL)
-        tls_listener_set_identity(proxy->listener, fresh);
-    tls_identity_unref(proxy->identity);
-    proxy->identity = fresh;
+        tls_listener_set_identity(proxy->listener, point->identity);
     proxy->host.identity_number++;
 }
 
@@ -444,7 +442,6 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     statement_logs_close(proxy->statement_logs);
     backend_file_close(proxy->host.backend_file);
     scanners_stop(proxy->scanners, config->n_databases);
-    tls_identity_unref(proxy->identity);
     proxy_settings_unref(proxy->host.settings);
     free(proxy);
     return result;
