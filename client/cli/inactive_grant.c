@@ -47,7 +47,7 @@ bool inactive_grant_from_check(const char *verdict, const struct lapse_grant *ne
 bool inactive_grant_from_event(const json_t *event, struct inactive_grant *inactive)
 {
     for (enum lapse_grant_state state = 0; state < ARRAY_LEN(clauses); state++) {
-        if (!is_inactive(state) || strcmp(audit_text(event, "grant.state"), lapse_grant_state_name(state)) != 0)
+        if (!is_inactive(state) || !audit_equals(event, "grant.state", lapse_grant_state_name(state)))
             continue;
         *inactive = (struct inactive_grant){audit_text(event, "grant.id"), state, audit_text(event, "grant.ended_by"),
                                             audit_text(event, "grant.reason"), audit_number(event, "grant.ended_ms")};

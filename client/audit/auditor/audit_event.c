@@ -62,6 +62,11 @@ const char *audit_text(const json_t *object, const char *path)
     return text == NULL ? "" : text;
 }
 
+bool audit_equals(const json_t *object, const char *path, const char *expected)
+{
+    return strcmp(audit_text(object, path), expected) == 0;
+}
+
 int64_t audit_value(const json_t *number)
 {
     return json_is_string(number) ? strtoll(json_string_value(number), NULL, 10) : json_integer_value(number);

@@ -26,6 +26,8 @@ json_t *audit_truncated_text(const char *text);
 /* These return the member at a path such as "grant.id", or "" and 0 if it is missing. The string is borrowed. */
 const char *audit_text(const json_t *object, const char *path);
 int64_t audit_number(const json_t *object, const char *path);
+/* Returns whether audit_text would return `expected`. */
+bool audit_equals(const json_t *object, const char *path, const char *expected);
 /* Returns the short name of the enum value at `path`, for example "REVOKED" for "EVENT_REVOKED". */
 const char *audit_word(const json_t *object, const char *path);
 /* Joins an array of strings. The caller frees the result. */

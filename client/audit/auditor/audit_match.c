@@ -25,7 +25,7 @@ static const char *first_of(const json_t *event, const char *const *paths, size_
 /* Returns the target of the event's lock if it is of this kind, and "" otherwise. */
 static const char *target_of(const json_t *event, const char *kind)
 {
-    return strcmp(audit_text(event, "lock.kind"), kind) == 0 ? audit_text(event, "lock.target") : "";
+    return audit_equals(event, "lock.kind", kind) ? audit_text(event, "lock.target") : "";
 }
 
 static bool is_same(const char *wanted, const char *text)

@@ -130,7 +130,7 @@ static struct mapping mapping_of(const json_t *event)
     for (size_t i = 0; i < ARRAY_LEN(mappings); i++)
         if (strcmp(mappings[i].type, mapping.type) == 0)
             mapping = mappings[i];
-    bool of_subject = strcmp(audit_text(event, "lock.kind"), "LOCK_SUBJECT") == 0;
+    bool of_subject = audit_equals(event, "lock.kind", "LOCK_SUBJECT");
     if (strcmp(mapping.type, "EVENT_LOCKED") == 0 && of_subject)
         mapping.class_uid = ACCOUNT_CHANGE, mapping.activity = LOCK;
     if (strcmp(mapping.type, "EVENT_UNLOCKED") == 0 && of_subject)

@@ -169,7 +169,7 @@ void audit_statements_compare(void *arg, const struct lapse_audit_record *record
     struct audit_statements_verdict *verdict = &statements->verdict;
     struct statement_claim claim;
     (void)record;
-    if (strcmp(audit_text(event, "type"), "EVENT_SESSION_ENDED") != 0 ||
+    if (!audit_equals(event, "type", "EVENT_SESSION_ENDED") ||
         !read_claim(audit_text(event, "session.record"), &claim) || claim.lines == 0)
         return;
     struct statement_session *session = find_session(statements, claim.id);

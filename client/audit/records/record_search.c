@@ -59,7 +59,7 @@ static void track_earlier_record(struct search *search, const struct lapse_audit
 {
     if (!search->in_force)
         return;
-    if (strcmp(audit_text(event, "type"), "EVENT_ACTIVATED") == 0 && audit_match(search->filter, event)) {
+    if (audit_equals(event, "type", "EVENT_ACTIVATED") && audit_match(search->filter, event)) {
         ARRAY_GROW(search->held, search->n_held, search->capacity);
         json_object_set_new(search->indexes, audit_text(event, "grant.id"), json_integer((json_int_t)search->n_held));
         struct held *held = &search->held[search->n_held++];

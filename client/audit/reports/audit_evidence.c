@@ -399,7 +399,7 @@ static void handle_session(struct grant_evidence *evidence, const struct lapse_a
                            const json_t *event)
 {
     const json_t *session = audit_member(event, "session");
-    const bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0;
+    const bool began = audit_equals(event, "type", "EVENT_SESSION_STARTED");
     char key[512];
     /* Enforcement points choose their session IDs, so two points may use the same ID. */
     snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
@@ -500,8 +500,8 @@ void evidence_set_open_exposures(struct grant_evidence *evidence, const struct l
     snprintf(key, sizeof key, "%" PRIu64, evidence->barrier);
     const json_t *barrier = json_object_get(evidence->barriers, key);
     /* Only operators and auditors can read the event that has resolved an exposure. */
-    if (n == 0 && (strcmp(audit_text(barrier, "current_outcome"), "OUTCOME_ENFORCED") == 0 ||
-                   strcmp(audit_text(barrier, "grant_id"), evidence->id) == 0))
+    if (n == 0 && (audit_equals(barrier, "current_outcome", "OUTCOME_ENFORCED") ||
+                   audit_equals(barrier, "grant_id", evidence->id)))
         json_object_foreach (evidence_exposures(evidence), id, exposure) {
             if (audit_member(exposure, "resolution") != NULL)
                 continue;
@@ -556,7 +556,7 @@ static bool lock_has_name(const json_t *lock, const char *name)
         if (other != NULL && strcmp(other, name) == 0)
             return true;
     }
-    return strcmp(audit_text(lock, "target"), name) == 0;
+    return audit_equals(lock, "target", name);
 }
 
 static bool lock_denies(const struct grant_evidence *evidence, const json_t *lock)
@@ -576,19 +576,13 @@ static void handle_lock(struct grant_evidence *evidence, const struct lapse_audi
     char title[600];
     if (evidence->grant == NULL || evidence->end != NULL || lock == NULL || !lock_denies(evidence, lock))
         return;
-    snprintf(title, sizeof title, "%s: %s",
-             strcmp(audit_text(event, "type"), "EVENT_UNLOCKED") == 0 ? "Unlocked" : "Locked",
+    snprintf(title, sizeof title, "%s: %s", audit_equals(event, "type", "EVENT_UNLOCKED") ? "Unlocked" : "Locked",
              audit_text(lock, "name"));
     add_repeatable_entry(evidence, record, event, "lock", title, audit_text(lock, "reason"));
     json_array_append_new(evidence->locks, json_deep_copy(lock));
 }
 
 /* --- Dispatching records ------------------------------------------------------------------------------------------ */
-
-static bool is_about(const struct grant_evidence *evidence, const json_t *event, const char *path)
-{
-    return strcmp(audit_text(event, path), evidence->id) == 0;
-}
 
 void evidence_add(void *arg, const struct lapse_audit_record *record, const json_t *event)
 {
@@ -602,17 +596,17 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
         handle_barrier_completed(evidence, record, event);
     else if (audit_member(event, "exposure") != NULL)
         handle_exposure(evidence, record, event);
-    else if (strcmp(type, "EVENT_SESSION_ENDING") == 0 && is_about(evidence, event, "session.grant_id"))
+    else if (strcmp(type, "EVENT_SESSION_ENDING") == 0 && audit_equals(event, "session.grant_id", evidence->id))
         add_termination_entry(evidence, record, event);
-    else if (is_about(evidence, event, "session.grant_id"))
+    else if (audit_equals(event, "session.grant_id", evidence->id))
         handle_session(evidence, record, event);
-    else if (is_about(evidence, event, "use.grant_id"))
+    else if (audit_equals(event, "use.grant_id", evidence->id))
         handle_use(evidence, record, event);
-    else if (is_about(evidence, event, "review.name"))
+    else if (audit_equals(event, "review.name", evidence->id))
         handle_review(evidence, record, event);
-    else if (is_about(evidence, event, "grant.id"))
+    else if (audit_equals(event, "grant.id", evidence->id))
         handle_grant(evidence, record, event);
-    else if (strcmp(type, "EVENT_ACTIVATED") == 0 && is_about(evidence, event, "grant.extends"))
+    else if (strcmp(type, "EVENT_ACTIVATED") == 0 && audit_equals(event, "grant.extends", evidence->id))
         add_extension_entry(evidence, record, event);
     else if (audit_member(event, "point") != NULL)
         handle_point(evidence, event);

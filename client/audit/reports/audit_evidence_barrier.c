@@ -65,14 +65,14 @@ void evidence_add_barrier_points(struct grant_evidence *evidence, const json_t *
 void evidence_add_ancestry(struct grant_evidence *evidence, const json_t *event)
 {
     const char *grant_id = audit_text(event, "grant.id"), *parent = audit_text(event, "grant.parent");
-    bool revoked = strcmp(audit_text(event, "type"), "EVENT_REVOKED") == 0;
+    bool revoked = audit_equals(event, "type", "EVENT_REVOKED");
     if (*parent != '\0')
         json_object_set(evidence->parents, grant_id, audit_member(event, "grant.parent"));
     if ((!revoked && audit_member(event, "barrier_id") == NULL) || !is_self_or_ancestor(evidence, grant_id))
         return;
     /* A grant that ended together with its parent has the parent's barrier. `id` is NULL if no barrier is recorded. */
     json_t *id = audit_member(event, "barrier_id");
-    if (id == NULL && strcmp(audit_text(event, "grant.reason"), AUDIT_PARENT_ENDED) == 0)
+    if (id == NULL && audit_equals(event, "grant.reason", AUDIT_PARENT_ENDED))
         id = json_object_get(evidence->named, audit_text(event, "grant.parent"));
     if (id == NULL)
         return;
@@ -136,7 +136,7 @@ static bool count_receipt(json_t *barrier, const json_t *receipt)
                                             {"RECEIPT_LEFT", "left"}};
     int64_t all = 0;
     for (size_t i = 0; i < ARRAY_LEN(levels); i++) {
-        bool is_it = strcmp(audit_text(receipt, "level"), levels[i][0]) == 0;
+        bool is_it = audit_equals(receipt, "level", levels[i][0]);
         int64_t n = audit_number(barrier, levels[i][1]) + is_it;
         json_object_set_new(barrier, levels[i][1], json_integer(n));
         all += n;

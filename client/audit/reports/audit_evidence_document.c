@@ -119,8 +119,7 @@ static void check_end(struct checks *checks, const struct grant_evidence *eviden
     const char *by = audit_text(evidence->end, "by"), *reason = audit_text(evidence->end, "reason");
     snprintf(detail, sizeof detail, "%s, %s%s%s", audit_word(evidence->end, "type"),
              *by == '\0' ? "automatically" : "by ", by,
-             strcmp(audit_text(evidence->end, "type"), "EVENT_REVOKED") == 0 && *reason == '\0' ? ", without a reason"
-                                                                                                : "");
+             audit_equals(evidence->end, "type", "EVENT_REVOKED") && *reason == '\0' ? ", without a reason" : "");
     check_add(checks, "End", "PRESENT", detail);
 }
 
@@ -134,7 +133,7 @@ static const json_t *find_termination(const struct grant_evidence *evidence, con
     if (audit_number(session, "ended_ms") != 0)
         return NULL;
     json_object_foreach (evidence_exposures(evidence), id, exposure) {
-        if (strcmp(audit_text(exposure, "point"), audit_text(session, "point")) != 0)
+        if (!audit_equals(exposure, "point", audit_text(session, "point")))
             continue;
         if (audit_member(exposure, "resolution") == NULL)
             return NULL;
@@ -366,7 +365,7 @@ static void check_barrier(struct checks *checks, const struct grant_evidence *ev
 static void check_enforcement(struct checks *checks, const struct grant_evidence *evidence)
 {
     const json_t *barrier = barrier_of(evidence);
-    if (evidence->end == NULL || strcmp(audit_text(evidence->end, "type"), "EVENT_REVOKED") != 0)
+    if (evidence->end == NULL || !audit_equals(evidence->end, "type", "EVENT_REVOKED"))
         check_add(checks, "Enforcement", "NOT_NEEDED", "the grant was not revoked, so no receipts are required");
     else if (audit_number(evidence->grant, "activated_ms") == 0)
         check_add(checks, "Enforcement", "NOT_NEEDED", "the grant was never activated");
@@ -517,7 +516,7 @@ static json_t *receipts_json(const struct grant_evidence *evidence)
 
 static const char *via_of(const struct grant_evidence *evidence)
 {
-    if (strcmp(audit_text(evidence->end, "reason"), AUDIT_PARENT_ENDED) == 0)
+    if (audit_equals(evidence->end, "reason", AUDIT_PARENT_ENDED))
         return "the end of a parent grant";
     /* The ID of a bulk revocation's barrier is the revision at which the bulk revocation started. */
     return evidence->barrier < evidence->end_revision ? "a bulk revocation" : "the end of this grant";

@@ -7,7 +7,7 @@
 
 static bool has_outcome(const json_t *session, const char *tool_call_outcome)
 {
-    return strcmp(audit_text(session, "tool_call_outcome"), tool_call_outcome) == 0;
+    return audit_equals(session, "tool_call_outcome", tool_call_outcome);
 }
 
 static bool has_ended(const json_t *session)

@@ -11,17 +11,12 @@
 
 #define KEY_SIZE 24
 
-static bool has_value(const json_t *object, const char *path, const char *value)
-{
-    return strcmp(audit_text(object, path), value) == 0;
-}
-
 bool exposure_concerns(const json_t *exposure, const struct exposed_access *access)
 {
     size_t i;
     json_t *grant;
     json_array_foreach (audit_member(exposure, "grants"), i, grant)
-        if (has_value(grant, "grant_id", access->grant_id) || has_value(grant, "task_id", access->grant_id))
+        if (audit_equals(grant, "grant_id", access->grant_id) || audit_equals(grant, "task_id", access->grant_id))
             return true;
     if (!json_is_true(audit_member(exposure, "widened")) || access->started_ms == 0)
         return false;
@@ -29,28 +24,29 @@ bool exposure_concerns(const json_t *exposure, const struct exposed_access *acce
     const int64_t until_ms = audit_number(exposure, "until_ms");
     return (until_ms == 0 || access->started_ms <= until_ms) &&
            (access->ended_ms == 0 || audit_number(exposure, "since_ms") <= access->ended_ms + LIMIT_LEASE_MS_MAX) &&
-           (has_value(exposure, "session.subject", "") || has_value(exposure, "session.subject", access->subject)) &&
+           (audit_equals(exposure, "session.subject", "") ||
+            audit_equals(exposure, "session.subject", access->subject)) &&
            scope_overlaps(slice_str(audit_text(exposure, "scope")), slice_str(access->resource));
 }
 
 bool exposure_is_attested(const json_t *exposure)
 {
-    return has_value(exposure, "resolution", "RESOLUTION_ATTESTED") ||
-           has_value(exposure, "resolution", "RESOLUTION_MAX_WORK");
+    return audit_equals(exposure, "resolution", "RESOLUTION_ATTESTED") ||
+           audit_equals(exposure, "resolution", "RESOLUTION_MAX_WORK");
 }
 
 const char *exposure_describe(const json_t *exposure, char out[EXPOSURE_TEXT_SIZE])
 {
     const bool is_open = audit_member(exposure, "resolution") == NULL;
     const char *point = audit_text(exposure, "point"), *by = "", *state = is_open ? "is open" : "was resolved";
-    if (has_value(exposure, "resolution", "RESOLUTION_ATTESTED")) {
+    if (audit_equals(exposure, "resolution", "RESOLUTION_ATTESTED")) {
         state = "was attested by ";
         by = audit_text(exposure, "resolved_by");
-    } else if (has_value(exposure, "resolution", "RESOLUTION_MAX_WORK")) {
+    } else if (audit_equals(exposure, "resolution", "RESOLUTION_MAX_WORK")) {
         state = "was attested automatically";
-    } else if (has_value(exposure, "resolution", "RESOLUTION_VERIFIED")) {
+    } else if (audit_equals(exposure, "resolution", "RESOLUTION_VERIFIED")) {
         state = "was resolved by evidence";
-    } else if (has_value(exposure, "resolution", "RESOLUTION_REPLACED")) {
+    } else if (audit_equals(exposure, "resolution", "RESOLUTION_REPLACED")) {
         state = "was replaced";
     }
     (void)snprintf(out, EXPOSURE_TEXT_SIZE, "exposure %" PRId64 " (%s%s%s) %s%s: %s", audit_number(exposure, "id"),
@@ -91,7 +87,7 @@ json_t *exposure_trail_all(const json_t *trail)
 bool exposure_trail_follow(json_t *trail, const json_t *exposure)
 {
     char key[KEY_SIZE];
-    if (has_value(exposure, "kind", "EXPOSURE_CHECK_ONLY"))
+    if (audit_equals(exposure, "kind", "EXPOSURE_CHECK_ONLY"))
         return false;
     if (json_object_get(exposure_trail_all(trail), format_key(exposure, key)) == NULL)
         json_object_set_new(exposure_trail_all(trail), key, json_deep_copy(exposure));
@@ -102,7 +98,7 @@ bool exposure_trail_follow(json_t *trail, const json_t *exposure)
 static bool is_same_entry(const json_t *event, const json_t *other)
 {
     return other != NULL && audit_number(event, "time_ms") == audit_number(other, "time_ms") &&
-           has_value(event, "exposure.principal", audit_text(other, "exposure.principal"));
+           audit_equals(event, "exposure.principal", audit_text(other, "exposure.principal"));
 }
 
 /* The store emits the event that opens a replacement before it emits REPLACED for the old exposure. When an attestation
@@ -118,10 +114,10 @@ const json_t *exposure_trail_add(json_t *trail, const json_t *event, bool is_rel
         is_followed |=
             is_same_entry(event, attested) && audit_number(event, "revision") == audit_number(attested, "revision") + 1;
         json_object_set_new(trail, "last_opened", json_deep_copy(event));
-    } else if (is_followed && has_value(exposure, "resolution", "RESOLUTION_REPLACED")) {
+    } else if (is_followed && audit_equals(exposure, "resolution", "RESOLUTION_REPLACED")) {
         if (is_same_entry(event, opened))
             (void)exposure_trail_follow(trail, audit_member(opened, "exposure"));
-    } else if (is_followed && !is_relevant && has_value(exposure, "resolution", "RESOLUTION_ATTESTED")) {
+    } else if (is_followed && !is_relevant && audit_equals(exposure, "resolution", "RESOLUTION_ATTESTED")) {
         json_object_set_new(trail, "last_attested", json_deep_copy(event));
     }
     if (is_followed)

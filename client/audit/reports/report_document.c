@@ -215,7 +215,7 @@ static void count_ownerless(const struct report *report, json_t *counts, json_t 
     size_t i;
     json_object_foreach (report->ownerless, grant, events) {
         json_array_foreach (events, i, event) {
-            if (strcmp(audit_text(event, "type"), "EVENT_SESSION_STARTED") == 0 &&
+            if (audit_equals(event, "type", "EVENT_SESSION_STARTED") &&
                 report_in_period(report, audit_number(event, "time_ms")))
                 report_add_session_finding(counts, session_findings, event, "without_grant", 0);
         }

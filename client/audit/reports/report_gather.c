@@ -109,11 +109,6 @@ static void count_event(struct report *report, const json_t *event, const char *
         report_increment(report->counts, name);
 }
 
-static bool has_type(const json_t *event, const char *type)
-{
-    return strcmp(audit_text(event, "type"), type) == 0;
-}
-
 /* Returns the array at `key`, and adds an empty one if there is none. */
 static json_t *array_of(json_t *object, const char *key)
 {
@@ -140,7 +135,7 @@ void report_add_session_finding(json_t *counts, json_t *session_findings, const 
 /* Counts and checks a session event, once its grant is known. */
 static void check_session(struct report *report, struct grant_history *grant, const json_t *event)
 {
-    const bool begins = has_type(event, "EVENT_SESSION_STARTED");
+    const bool begins = audit_equals(event, "type", "EVENT_SESSION_STARTED");
     grant->n_sessions += begins && report_in_period(report, audit_number(event, "time_ms"));
     int64_t late_ms =
         begins ? 0 : session_end_late_ms(report->leases, audit_member(event, "session"), report_end_of(grant));
@@ -155,10 +150,10 @@ static void handle_session(struct report *report, const json_t *event)
     struct grant_history *history = report_find(report, grant_id);
     char id[512]; /* Enforcement points choose their session IDs, so two points may use the same ID. */
     snprintf(id, sizeof id, "%s %s", audit_text(event, "session.id"), audit_text(event, "session.point"));
-    if (has_type(event, "EVENT_SESSION_ENDING"))
+    if (audit_equals(event, "type", "EVENT_SESSION_ENDING"))
         return; /* This event only requests the termination; a later event records it. */
-    if (has_type(event, "EVENT_SESSION_STARTED")) {
-        if (strcmp(audit_text(json_object_get(report->sessions, id), "grant_id"), grant_id) == 0)
+    if (audit_equals(event, "type", "EVENT_SESSION_STARTED")) {
+        if (audit_equals(json_object_get(report->sessions, id), "grant_id", grant_id))
             return; /* A restarted enforcement point has reported the same session again. */
         count_event(report, event, "sessions");
         json_object_set(report->sessions, id, audit_member(event, "session"));
@@ -293,9 +288,9 @@ static void handle_receipts(struct report *report, const json_t *event)
             report_in_period(report, audit_number(event, "time_ms")))
             json_object_set(report->not_ended, audit_text(receipt, "point"), audit_member(receipt, "point"));
         count_event(report, event,
-                    strcmp(audit_text(receipt, "level"), "RECEIPT_FAILED") == 0          ? "receipts_failed"
-                    : strcmp(audit_text(receipt, "level"), "RECEIPT_LEASE_EXPIRED") == 0 ? "receipts_lease_expired"
-                                                                                         : "receipts");
+                    audit_equals(receipt, "level", "RECEIPT_FAILED")          ? "receipts_failed"
+                    : audit_equals(receipt, "level", "RECEIPT_LEASE_EXPIRED") ? "receipts_lease_expired"
+                                                                              : "receipts");
     }
 }
 
@@ -333,7 +328,7 @@ static void handle_barrier_completed(struct report *report, const json_t *event)
 static void handle_bulk_revocation(struct report *report, const json_t *event)
 {
     const json_t *points = audit_member(event, "barrier_points");
-    if (has_type(event, "EVENT_BULK_REVOCATION_STARTED"))
+    if (audit_equals(event, "type", "EVENT_BULK_REVOCATION_STARTED"))
         count_event(report, event, "bulk_revocations");
     else if (points != NULL && audit_value(points) == 0)
         confirm_barrier(report, audit_number(event, "barrier_id"));
@@ -354,14 +349,14 @@ static void handle_exposure(struct report *report, const json_t *event)
     json_t *exposure = exposure_of_event(event);
     char id[32];
     snprintf(id, sizeof id, "%" PRId64, audit_number(exposure, "id"));
-    update_table(report->exposures, id, exposure, has_type(event, "EVENT_EXPOSURE_RESOLVED"));
+    update_table(report->exposures, id, exposure, audit_equals(event, "type", "EVENT_EXPOSURE_RESOLVED"));
     json_object_set_new(report->exposed_points, audit_text(exposure, "point"), json_true());
     if (exposure_is_attested(exposure)) {
         count_event(report, event, "exposures_attested");
         if (report_in_period(report, audit_number(event, "time_ms")) &&
             json_array_size(report->attestations) < REPORT_LIST)
             json_array_append(report->attestations, exposure);
-    } else if (strcmp(audit_text(exposure, "resolution"), "RESOLUTION_VERIFIED") == 0) {
+    } else if (audit_equals(exposure, "resolution", "RESOLUTION_VERIFIED")) {
         count_event(report, event, "exposures_verified");
     }
     json_decref(exposure);
@@ -370,15 +365,15 @@ static void handle_exposure(struct report *report, const json_t *event)
 static void handle_review(struct report *report, const json_t *event)
 {
     const char *name = audit_text(event, "review.name");
-    const bool is_closed = has_type(event, "EVENT_REVIEW_CLOSED");
+    const bool is_closed = audit_equals(event, "type", "EVENT_REVIEW_CLOSED");
     update_table(report->reviews, name, audit_member(event, "review"), is_closed);
     count_event(report, event,
-                is_closed                                ? "reviews_closed"
-                : has_type(event, "EVENT_REVIEW_OPENED") ? "reviews_opened"
-                                                         : "reviews_overdue");
+                is_closed                                            ? "reviews_closed"
+                : audit_equals(event, "type", "EVENT_REVIEW_OPENED") ? "reviews_opened"
+                                                                     : "reviews_overdue");
     if (is_closed)
         json_object_set_new(report->reviewed, name, json_true());
-    if (strcmp(audit_text(event, "review.verdict"), "REVIEW_MISUSED") != 0)
+    if (!audit_equals(event, "review.verdict", "REVIEW_MISUSED"))
         return;
     count_event(report, event, "misused");
     if (report_in_period(report, audit_number(event, "time_ms")) && json_array_size(report->misused) < REPORT_LIST)
@@ -405,17 +400,17 @@ static void handle_event(struct report *report, const json_t *event)
         return;
     /* A point that only checks access may reuse the ID of another point. Its events omit `termination`, because that
      * has the default value. */
-    if (has_type(event, "EVENT_POINT_REGISTERED") && audit_member(point, "termination") == NULL)
+    if (audit_equals(event, "type", "EVENT_POINT_REGISTERED") && audit_member(point, "termination") == NULL)
         json_object_del(report->exposed_points, audit_text(point, "id"));
-    if (has_type(event, "EVENT_RECEIPTS")) {
+    if (audit_equals(event, "type", "EVENT_RECEIPTS")) {
         handle_receipts(report, event);
-    } else if (has_type(event, "EVENT_BARRIER_COMPLETED")) {
+    } else if (audit_equals(event, "type", "EVENT_BARRIER_COMPLETED")) {
         handle_barrier_completed(report, event);
     } else if (audit_member(event, "exposure") != NULL) {
         handle_exposure(report, event);
     } else if (audit_member(event, "session") != NULL) {
         handle_session(report, event);
-    } else if (has_type(event, "EVENT_OFFBOARDED")) {
+    } else if (audit_equals(event, "type", "EVENT_OFFBOARDED")) {
         handle_offboarded(report, event);
     } else if (point != NULL) {
         session_end_record_lease(report->leases, event);
@@ -431,16 +426,16 @@ static void handle_event(struct report *report, const json_t *event)
             json_object_set_new(report->roles, audit_text(roles, "member"), binding);
         }
     } else if (lock != NULL) {
-        count_event(report, event, has_type(event, "EVENT_LOCKED") ? "locked" : "unlocked");
-        update_table(report->locks, audit_text(lock, "name"), lock, has_type(event, "EVENT_UNLOCKED"));
+        count_event(report, event, audit_equals(event, "type", "EVENT_LOCKED") ? "locked" : "unlocked");
+        update_table(report->locks, audit_text(lock, "name"), lock, audit_equals(event, "type", "EVENT_UNLOCKED"));
     } else if (audit_member(event, "review") != NULL) {
         handle_review(report, event);
     } else if (eligibility != NULL) {
         update_table(report->eligibility, audit_text(eligibility, "name"), eligibility,
-                     has_type(event, "EVENT_ELIGIBILITY_ENDED"));
-    } else if (has_type(event, "EVENT_STANDING_SCANNED")) {
+                     audit_equals(event, "type", "EVENT_ELIGIBILITY_ENDED"));
+    } else if (audit_equals(event, "type", "EVENT_STANDING_SCANNED")) {
         report_add_standing_scan(report, event);
-    } else if (has_type(event, "EVENT_PROBE_RESULT")) {
+    } else if (audit_equals(event, "type", "EVENT_PROBE_RESULT")) {
         report_add_probe_result(report, event);
     } else if (audit_member(event, "policy") != NULL) {
         count_event(report, event, "policy_changes");

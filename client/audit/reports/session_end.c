@@ -7,7 +7,7 @@
 
 void session_end_record_lease(json_t *leases, const json_t *event)
 {
-    if (strcmp(audit_text(event, "type"), "EVENT_POINT_REGISTERED") == 0)
+    if (audit_equals(event, "type", "EVENT_POINT_REGISTERED"))
         json_object_set_new(leases, audit_text(event, "point.id"),
                             json_integer((json_int_t)audit_number(event, "point.lease_ms")));
 }

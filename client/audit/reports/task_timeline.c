@@ -130,8 +130,7 @@ static void handle_grant(const struct grant_evidence *first, const struct lapse_
     const json_t *grant = audit_member(event, "grant");
     const char *id = audit_text(grant, "id"), *task_id = first->id;
     struct task_timeline *timeline = first->task;
-    if (strcmp(audit_text(event, "type"), "EVENT_REQUESTED") == 0 &&
-        strcmp(audit_text(grant, "task_id"), task_id) == 0) {
+    if (audit_equals(event, "type", "EVENT_REQUESTED") && audit_equals(grant, "task_id", task_id)) {
         if (strcmp(id, task_id) != 0 && find_grant(timeline, id) == NULL)
             add_grant(first, id);
         if (json_is_true(audit_member(grant, "needs_manual_approval")))
@@ -152,8 +151,8 @@ void task_timeline_add(struct grant_evidence *first, const struct lapse_audit_re
 {
     static const char *const of_grant[] = {"session.grant_id", "use.grant_id", "review.name"};
     const char *id = first->id;
-    const bool is_own = strcmp(audit_text(event, "task.id"), id) == 0;
-    if (first->task == NULL && is_own && strcmp(audit_text(event, "type"), "EVENT_TASK_STARTED") == 0) {
+    const bool is_own = audit_equals(event, "task.id", id);
+    if (first->task == NULL && is_own && audit_equals(event, "type", "EVENT_TASK_STARTED")) {
         first->task = mem_calloc(1, sizeof *first->task);
         *first->task =
             (struct task_timeline){.timeline = json_array(), .refused = json_array(), .index_by_id = json_object()};
@@ -283,7 +282,7 @@ static void begin_checks(struct joining *joining)
     json_t *checks = audit_member(joining->document, "checks");
     for (size_t i = json_array_size(checks); i-- > 0;) {
         const json_t *check = json_array_get(checks, i);
-        if (strcmp(audit_text(check, "status"), "NOT_NEEDED") == 0 || is_summed(audit_text(check, "what")))
+        if (audit_equals(check, "status", "NOT_NEEDED") || is_summed(audit_text(check, "what")))
             json_array_remove(checks, i);
         else
             (void)is_duplicate(joining, check);

@@ -141,7 +141,7 @@ static void describe_lock(FILE *out, const json_t *object)
 
 static bool is_repeated_lock(const json_t *event)
 {
-    return strcmp(audit_text(event, "type"), "EVENT_LOCKED") == 0 &&
+    return audit_equals(event, "type", "EVENT_LOCKED") &&
            lock_is_repeated(audit_number(event, "lock.locked_ms"), audit_number(event, "time_ms"));
 }
 
@@ -357,7 +357,7 @@ static json_t *known_of(struct undo *undo, size_t kind, const json_t *object)
  * certificate's owner counts as the actor. */
 static const char *actor_of(const json_t *event)
 {
-    bool by_certificate = strcmp(audit_text(event, "account.origin"), "ACCOUNT_BY_CERTIFICATE") == 0;
+    bool by_certificate = audit_equals(event, "account.origin", "ACCOUNT_BY_CERTIFICATE");
     return audit_text(event, by_certificate ? "account.bound_by" : "actor");
 }
 
@@ -369,7 +369,7 @@ void undo_add(struct undo *undo, const json_t *event)
         /* Skip the announcement of a login's key, which is not bound to an account yet and expires by itself. */
         /* Skip the lock of a terminated login, whose owner logs in again with a new key. */
         /* Skip the lock of a leaver, which only the cluster sets and lifts. */
-        if (object == NULL || strcmp(audit_text(event, "lock.kind"), "LOCK_LOGIN") == 0 ||
+        if (object == NULL || audit_equals(event, "lock.kind", "LOCK_LOGIN") ||
             lock_is_of_leaver(slice_str(audit_text(event, "lock.name"))) || audit_text(event, "account.key")[0] != '\0')
             continue;
         json_t *known = known_of(undo, i, object), *last = json_object_get(known, "theirs");
@@ -392,7 +392,7 @@ void undo_add(struct undo *undo, const json_t *event)
 static const json_t *left_by(const struct kind *kind, const json_t *event)
 {
     const json_t *object = audit_member(event, kind->member);
-    bool gone = strcmp(audit_text(event, "type"), kind->end) == 0 ||
+    bool gone = audit_equals(event, "type", kind->end) ||
                 (kind->restore == restore_roles && json_array_size(audit_member(object, "roles")) == 0);
     return gone ? NULL : object;
 }

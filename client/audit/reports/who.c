@@ -64,7 +64,7 @@ static int64_t end_of(const json_t *grant)
 static void barrier_key(const json_t *event, char key[32])
 {
     int64_t id = audit_number(event, "barrier_id");
-    if (id == 0 && strcmp(audit_text(event, "type"), "EVENT_REVOKED") == 0)
+    if (id == 0 && audit_equals(event, "type", "EVENT_REVOKED"))
         id = audit_number(event, "revision");
     *key = '\0';
     if (id != 0)

@@ -67,7 +67,7 @@ static void add_streamed(void *arg, const struct lapse_audit_record *record)
     json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL);
     if (event != NULL)
         add_record(timeline, record, event);
-    if (strcmp(audit_text(event, "grant.id"), timeline->grant_id) == 0 && audit_number(event, "grant.ended_ms") != 0)
+    if (audit_equals(event, "grant.id", timeline->grant_id) && audit_number(event, "grant.ended_ms") != 0)
         timeline->ended = record->revision;
     add_revision(timeline, record);
     json_decref(event);
@@ -272,9 +272,9 @@ static int exit_code_of(const json_t *document)
     size_t i;
     json_t *check;
     json_array_foreach (audit_member(document, "checks"), i, check)
-        if (strcmp(audit_text(check, "what"), "Exposure") == 0 && strcmp(audit_text(check, "status"), "OPEN") == 0)
+        if (audit_equals(check, "what", "Exposure") && audit_equals(check, "status", "OPEN"))
             return CLI_FAILED;
-    if (strcmp(audit_text(document, "enforcement.current_outcome"), "OUTCOME_FAILED") == 0)
+    if (audit_equals(document, "enforcement.current_outcome", "OUTCOME_FAILED"))
         return CLI_FAILED;
     return json_is_true(audit_member(document, "not_ended"))  ? CLI_NOT_ENDED
            : json_is_true(audit_member(document, "complete")) ? CLI_OK
