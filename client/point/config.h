@@ -6,8 +6,9 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/settings.h"
-#include "client/point/metrics_allowlist.h"
+#include "client/point/limits.h"
 #include "net/tls/tls.h"
+#include "proto/grant/network_list.h"
 
 #define AGENT_PATH_SIZE 512
 

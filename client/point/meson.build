@@ -9,7 +9,6 @@ point_dep = declare_dependency(dependencies: point_deps, link_with: static_libra
     'history_file.c',
     'location.c',
     'metrics.c',
-    'metrics_allowlist.c',
     'metrics_port.c',
     'point.c',
     'private_directory.c',

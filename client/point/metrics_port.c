@@ -1,5 +1,6 @@
 #include "client/point/metrics_port.h"
 
+#include <netdb.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -9,6 +10,17 @@
 #include "base/log.h"
 #include "client/limits.h"
 #include "net/listen.h"
+
+bool metrics_allowlist_permits(const struct network_list *readers, const struct sockaddr *address, socklen_t len)
+{
+    static const char loopback[] = "127.0.0.0/8, ::1";
+    char host[NI_MAXHOST];
+    struct network_list local;
+    if (getnameinfo(address, len, host, sizeof host, NULL, 0, NI_NUMERICHOST) != 0)
+        return false;
+    return network_list_contains(readers, host) ||
+           (lapse_is_ok(network_list_parse(loopback, &local, NULL)) && network_list_contains(&local, host));
+}
 
 /* The first call happens when only the headers have arrived. Responding then makes libmicrohttpd close the connection,
  * which is intended for a request whose body will not be read. */

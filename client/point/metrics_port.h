@@ -24,6 +24,8 @@ struct metrics_port {
     uint16_t port;            /* 0 for a Unix socket. */
 };
 
+/* Returns true if the client at `address` may read the metrics: it is on this machine or in one of `readers`. */
+bool metrics_allowlist_permits(const struct network_list *readers, const struct sockaddr *address, socklen_t len);
 /* Starts listening. Set the first five members beforehand. Does nothing if no address is configured. Fails with
  * UNAVAILABLE. */
 lapse_result metrics_port_start(struct metrics_port *port, struct lapse_error *error) LAPSE_MUST_USE;

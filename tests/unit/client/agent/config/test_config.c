@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "client/agent/config/config.h"
+#include "client/point/metrics_port.h"
 #include "tests/unit/client/config_file.h"
 
 static struct agent_config config;
