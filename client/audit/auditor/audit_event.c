@@ -89,6 +89,38 @@ const char *audit_word(const json_t *object, const char *path)
     return schema_short_name(audit_text(object, path));
 }
 
+bool audit_contains(const json_t *array, const char *text)
+{
+    size_t i;
+    json_t *item;
+    json_array_foreach (array, i, item)
+        if (json_is_string(item) && strcmp(json_string_value(item), text) == 0)
+            return true;
+    return false;
+}
+
+json_t *audit_values(json_t *object)
+{
+    json_t *array = json_array(), *value;
+    const char *key;
+    json_object_foreach (object, key, value)
+        json_array_append(array, value);
+    return array;
+}
+
+json_t *audit_sort(json_t *array, int (*compare)(const void *, const void *))
+{
+    const size_t n = json_array_size(array);
+    json_t **all = mem_calloc(n + 1, sizeof *all);
+    for (size_t i = 0; i < n; i++)
+        all[i] = json_incref(json_array_get(array, i));
+    qsort(all, n, sizeof *all, compare);
+    for (size_t i = 0; i < n; i++)
+        json_array_set_new(array, i, all[i]);
+    free(all);
+    return array;
+}
+
 char *audit_join(const json_t *array, const char *between)
 {
     char *text = NULL;

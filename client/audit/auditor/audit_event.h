@@ -30,6 +30,12 @@ int64_t audit_number(const json_t *object, const char *path);
 bool audit_equals(const json_t *object, const char *path, const char *expected);
 /* Returns the short name of the enum value at `path`, for example "REVOKED" for "EVENT_REVOKED". */
 const char *audit_word(const json_t *object, const char *path);
+/* Returns whether an array has the string `text`. */
+bool audit_contains(const json_t *array, const char *text);
+/* Returns a new array with the values of `object`, which may be NULL. */
+json_t *audit_values(json_t *object);
+/* Sorts `array` in place and returns it. As with qsort, `compare` receives pointers to the items. */
+json_t *audit_sort(json_t *array, int (*compare)(const void *, const void *));
 /* Joins an array of strings. The caller frees the result. */
 char *audit_join(const json_t *array, const char *between);
 /* Returns a new JSON string with the bytes in base64, as they appear in an event. */

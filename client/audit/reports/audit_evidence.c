@@ -550,13 +550,7 @@ static void handle_policy(struct grant_evidence *evidence, const json_t *event)
 
 static bool lock_has_name(const json_t *lock, const char *name)
 {
-    const json_t *others = json_object_get(lock, "other_names");
-    for (size_t i = 0; i < json_array_size(others); i++) {
-        const char *other = json_string_value(json_array_get(others, i));
-        if (other != NULL && strcmp(other, name) == 0)
-            return true;
-    }
-    return audit_equals(lock, "target", name);
+    return audit_contains(json_object_get(lock, "other_names"), name) || audit_equals(lock, "target", name);
 }
 
 static bool lock_denies(const struct grant_evidence *evidence, const json_t *lock)

@@ -450,20 +450,6 @@ int evidence_compare_sessions(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *))
-{
-    const size_t n = json_array_size(array);
-    json_t **all = calloc(n + 1, sizeof *all);
-    CHECK(all != NULL);
-    for (size_t i = 0; i < n; i++)
-        all[i] = json_incref(json_array_get(array, i));
-    qsort(all, n, sizeof *all, compare);
-    for (size_t i = 0; i < n; i++)
-        json_array_set_new(array, i, all[i]);
-    free(all);
-    return array;
-}
-
 static json_t *sessions_json(const struct grant_evidence *evidence)
 {
     json_t *array = json_array(), *session;
@@ -486,7 +472,7 @@ static json_t *sessions_json(const struct grant_evidence *evidence)
             json_object_set_new(copy, "after_ms", json_integer(max_i64(0, audit_number(copy, "ended_ms") - ended_ms)));
         json_array_append_new(array, copy);
     }
-    return evidence_sorted(array, evidence_compare_sessions);
+    return audit_sort(array, evidence_compare_sessions);
 }
 
 static json_t *summarized_sessions_json(const struct grant_evidence *evidence)
@@ -495,7 +481,7 @@ static json_t *summarized_sessions_json(const struct grant_evidence *evidence)
     const char *point;
     json_object_foreach (evidence->summarized, point, sum)
         json_array_append_new(array, json_deep_copy(sum));
-    return evidence_sorted(array, evidence_compare_sessions);
+    return audit_sort(array, evidence_compare_sessions);
 }
 
 /* Returns a new array with the receipts of the grant's barrier. */

@@ -50,8 +50,6 @@ struct grant_evidence {
 /* Returns a new timeline entry. `kind` is "request", "decision", "access", "end", "enforcement", "review" or "lock". */
 json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind,
                        const char *title, const char *detail);
-/* Sorts `array` in place and returns it. As with qsort, `compare` receives pointers to the items. */
-json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *));
 int evidence_compare_sessions(const void *a, const void *b);
 /* These functions return whether a proxy has logged the session's statements, and whether that log is incomplete. */
 bool session_has_statements(const json_t *session);

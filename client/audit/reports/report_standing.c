@@ -75,16 +75,7 @@ static int compare_findings(const void *first, const void *second)
 /* Returns the findings as a new array, with the most urgent first and the expected ones last. */
 static json_t *sort_findings(json_t *findings)
 {
-    json_t **all = mem_calloc(json_object_size(findings) + 1, sizeof *all), *array = json_array(), *finding;
-    const char *key;
-    size_t n = 0;
-    json_object_foreach (findings, key, finding)
-        all[n++] = finding;
-    qsort(all, n, sizeof *all, compare_findings);
-    for (size_t i = 0; i < n; i++)
-        json_array_append(array, all[i]);
-    free(all);
-    return array;
+    return audit_sort(audit_values(findings), compare_findings);
 }
 
 /* Returns the state of a scan: "COMPLETE", "INCOMPLETE" or "STALE". Unless it is complete, writes the reason to

@@ -367,8 +367,8 @@ void task_timeline_extend(const struct task_timeline *timeline, const struct evi
     json_object_set_new(task, "grants", joining.grants);
     json_object_set(task, "refused", timeline->refused);
     json_object_set_new(document, "task", task);
-    json_object_set_new(document, "timeline", evidence_sorted(joining.timeline, by_revision));
-    json_object_set_new(document, "sessions", evidence_sorted(joining.sessions, evidence_compare_sessions));
+    json_object_set_new(document, "timeline", audit_sort(joining.timeline, by_revision));
+    json_object_set_new(document, "sessions", audit_sort(joining.sessions, evidence_compare_sessions));
     json_object_set_new(document, "summarized_sessions", joining.summarized);
     json_object_set_new(document, "uses_without_session", json_integer(joining.uses_without_session));
     json_object_set_new(document, "complete", json_boolean(joining.complete));

@@ -218,16 +218,6 @@ static int compare_grants(const void *a, const void *b)
                                 : strcmp(audit_text(x, "id"), audit_text(y, "id"));
 }
 
-static json_t *values_of(json_t *object)
-{
-    json_t *array = json_array(), *value;
-    const char *key;
-    json_object_foreach (object, key, value) {
-        json_array_append(array, value);
-    }
-    return array;
-}
-
 /* Returns the barrier and its receipts, or JSON null if no confirmation was required because the grant expired or is
  * active. */
 static json_t *enforcement_of(const struct who *who, const json_t *event)
@@ -238,7 +228,7 @@ static json_t *enforcement_of(const struct who *who, const json_t *event)
     if (barrier == NULL)
         return json_null();
     json_t *json = json_copy(barrier);
-    json_object_set_new(json, "receipts", values_of(json_object_get(barrier, "receipts")));
+    json_object_set_new(json, "receipts", audit_values(json_object_get(barrier, "receipts")));
     return json;
 }
 
@@ -248,25 +238,21 @@ static json_t *access_of(const struct who *who, const json_t *event)
     return json_pack("{s:I, s:I, s:b, s:O, s:o, s:o, s:O?}", "started_ms",
                      (json_int_t)audit_number(grant, "activated_ms"), "ended_ms", (json_int_t)end_of(grant), "live",
                      audit_number(grant, "ended_ms") == 0, "grant", grant, "sessions",
-                     values_of(json_object_get(who->sessions, audit_text(grant, "id"))), "enforcement",
+                     audit_values(json_object_get(who->sessions, audit_text(grant, "id"))), "enforcement",
                      enforcement_of(who, event), "use", json_object_get(who->uses, audit_text(grant, "id")));
 }
 
 static json_t *all_access(const struct who *who, json_int_t *subjects)
 {
-    size_t n = json_object_size(who->grants), at = 0;
-    json_t **events = mem_calloc(n + 1, sizeof *events), *array = json_array(), *event;
-    const char *id, *subject = "";
-    json_object_foreach (who->grants, id, event) {
-        events[at++] = event;
+    json_t *events = audit_sort(audit_values(who->grants), compare_grants), *array = json_array(), *event;
+    const char *subject = "";
+    size_t i;
+    json_array_foreach (events, i, event) {
+        *subjects += !audit_equals(event, "grant.subject", subject);
+        subject = audit_text(event, "grant.subject");
+        json_array_append_new(array, access_of(who, event));
     }
-    qsort(events, n, sizeof *events, compare_grants);
-    for (size_t i = 0; i < n; i++) {
-        *subjects += strcmp(subject, audit_text(events[i], "grant.subject")) != 0;
-        subject = audit_text(events[i], "grant.subject");
-        json_array_append_new(array, access_of(who, events[i]));
-    }
-    free(events);
+    json_decref(events);
     return array;
 }
 

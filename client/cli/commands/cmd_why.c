@@ -181,11 +181,8 @@ struct denial {
 
 static bool covers_denial(const json_t *event, const struct denial *denial)
 {
-    const json_t *actions = audit_member(event, "grant.actions");
-    bool has_action = false;
-    for (size_t i = 0; i < json_array_size(actions); i++)
-        has_action |= strcmp(json_string_value(json_array_get(actions, i)), denial->action) == 0;
-    return has_action && resource_covers(slice_str(audit_text(event, "grant.resource")), slice_str(denial->resource));
+    return audit_contains(audit_member(event, "grant.actions"), denial->action) &&
+           resource_covers(slice_str(audit_text(event, "grant.resource")), slice_str(denial->resource));
 }
 
 /* Returns whether the event took effect before the denial. A later end of a grant that had started by then also counts,
