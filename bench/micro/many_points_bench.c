@@ -156,9 +156,9 @@ static void on_event(void *node, const struct store_event *event)
         world.figures.receipts_told++;
 }
 
-static void on_admitted(void *arg, void *owner, uint64_t revision, bool again)
+static void on_admitted(void *arg, void *owner, uint64_t revision)
 {
-    (void)arg, (void)revision, (void)again;
+    (void)arg, (void)revision;
     ((struct simulated_point *)owner)->is_admitted = true;
 }
 

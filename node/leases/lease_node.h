@@ -58,9 +58,9 @@ struct lease_node_io {
      * call. */
     void (*send)(void *arg, uint64_t to, struct slice frame);
     /* Reports that the leader has admitted the stream. The stream must not be served until the store has applied
-     * `revision`. Called with `again` set when a stream is readmitted, after a leader change or after its renewals were
+     * `revision`. Also called when a stream is readmitted, after a leader change or after its renewals were
      * suspended. The stream then continues. */
-    void (*on_admitted)(void *arg, void *owner, uint64_t revision, bool again);
+    void (*on_admitted)(void *arg, void *owner, uint64_t revision);
     /* Reports that the stream was closed. lease_node has already freed it. */
     void (*on_ended)(void *arg, void *owner, enum lease_end reason);
     /* Reports the progress of a barrier passed to lease_node_follow. `progress` is borrowed for the call. */

@@ -70,10 +70,9 @@ static int64_t read_clock(void *arg)
     return clock_boot_us();
 }
 
-static void io_admitted(void *arg, void *owner, uint64_t revision, bool again)
+static void io_admitted(void *arg, void *owner, uint64_t revision)
 {
     (void)arg;
-    (void)again; /* point_mail.c tracks by itself whether an admission is the stream's first. */
     core_point_on_admitted(owner, revision);
 }
 

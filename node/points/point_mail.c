@@ -45,7 +45,6 @@ struct core_point {
     LIST_ENTRY(core_point) in_open, in_waiting;
     bool waits; /* The point is in the waiting list, because the store has not applied revision `admitted` yet. */
     uint64_t admitted;
-    bool was_admitted; /* The edge was already notified of an admission, so the next notification has `again` set. */
 };
 
 /* --- Lists on the core loop --------------------------------------------------------------------------------------- */
@@ -85,7 +84,6 @@ struct admitted {
     struct mail mail;
     struct core_point *point;
     uint64_t revision;
-    bool again;
 };
 
 static void run_admitted(struct mail *mail)
@@ -93,15 +91,14 @@ static void run_admitted(struct mail *mail)
     struct admitted *admitted = CONTAINER_OF(mail, struct admitted, mail);
     struct core_point *point = admitted->point;
     if (!point->closed)
-        point->handler.on_admitted(point->owner, admitted->revision, admitted->again);
+        point->handler.on_admitted(point->owner, admitted->revision);
     free(admitted);
 }
 
 static void send_admitted(struct core_point *point)
 {
     struct admitted *admitted = mem_alloc(sizeof *admitted);
-    *admitted = (struct admitted){{.run = run_admitted}, point, point->admitted, point->was_admitted};
-    point->was_admitted = true;
+    *admitted = (struct admitted){{.run = run_admitted}, point, point->admitted};
     mailbox_post_response(point->reply_to, &admitted->mail);
 }
 

@@ -24,7 +24,7 @@ struct core_point;
 struct leases;
 
 struct core_point_handler {
-    void (*on_admitted)(void *owner, uint64_t revision, bool again);
+    void (*on_admitted)(void *owner, uint64_t revision);
     void (*on_pong)(void *owner, uint64_t sequence, struct lease_renewal renewal);
     void (*on_ended)(void *owner, enum lease_end reason);
 };

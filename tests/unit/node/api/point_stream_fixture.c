@@ -632,7 +632,7 @@ void register_and_admit(void)
     const lapse_v1_SubscribeRequest first = registration();
     subscribe(&first);
     expect_eq(f.n_opened, f.n_closed + 1, "%s", f.message);
-    f.point->on_admitted(f.owner, newest(), false);
+    f.point->on_admitted(f.owner, newest());
     fixture_run();
     expect_eq(count_seen(lapse_v1_SubscribeResponse_snapshot_end_tag), 1);
 }

@@ -33,7 +33,7 @@ static void subscribe_with_head(void)
     f.has_audit = true;
     f.registered_revision = 90;
     subscribe(&first);
-    f.point->on_admitted(f.owner, newest(), false);
+    f.point->on_admitted(f.owner, newest());
     fixture_run();
 }
 

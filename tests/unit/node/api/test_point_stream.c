@@ -57,7 +57,7 @@ Test(point_stream, a_new_point_is_checked_registered_admitted_and_gets_a_snapsho
     expect_eq(f.written[0].register_point.lease_ms, LIMIT_LEASE_MS_DEFAULT);
     expect_eq(f.n_opened, 1);
     expect_eq(f.n_seen, 0, "nothing before the leader has admitted it");
-    f.point->on_admitted(f.owner, 100, false);
+    f.point->on_admitted(f.owner, 100);
     fixture_run();
     expect_eq(f.n_seen, 3);
     expect_eq(f.seen[0].kind, KIND(registered));
@@ -106,7 +106,7 @@ Test(point_stream, P2_a_point_is_served_only_from_a_ring_that_has_its_admission_
 {
     const lapse_v1_SubscribeRequest first = registration();
     subscribe(&first);
-    f.point->on_admitted(f.owner, 102, false);
+    f.point->on_admitted(f.owner, 102);
     fixture_run();
     expect_eq(f.n_seen, 0);
     (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "x");
@@ -115,7 +115,7 @@ Test(point_stream, P2_a_point_is_served_only_from_a_ring_that_has_its_admission_
     (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "x");
     fixture_run();
     expect_eq(last_seen(KIND(snapshot_end))->revision, 102);
-    f.point->on_admitted(f.owner, 103, true);
+    f.point->on_admitted(f.owner, 103);
     fixture_run();
     expect_eq(count_seen(KIND(registered)), 1, "another leader's admission changes nothing");
 }
@@ -126,7 +126,7 @@ Test(point_stream, a_lease_is_as_long_as_the_node_allows)
     first.kind.registration.lease_ms = 60000;
     subscribe(&first);
     expect_eq(f.written[0].register_point.lease_ms, 15000, "a revocation waits for a silent point no longer");
-    f.point->on_admitted(f.owner, 100, false);
+    f.point->on_admitted(f.owner, 100);
     fixture_run();
     expect_eq(last_seen(KIND(registered))->number, 15000, "the point receives the value");
 }
@@ -259,7 +259,7 @@ static void resume_stream(uint64_t epoch, uint64_t revision)
     f.registered = true;
     subscribe(&first);
     if (f.point != NULL)
-        f.point->on_admitted(f.owner, newest(), false);
+        f.point->on_admitted(f.owner, newest());
     fixture_run();
 }
 
@@ -442,7 +442,7 @@ Test(point_stream, a_snapshot_has_the_locks_after_the_grants)
     put_lock_in_snapshot(&f.locks[1], "web/c");
     f.n_locks = 2;
     subscribe(&first);
-    f.point->on_admitted(f.owner, 100, false);
+    f.point->on_admitted(f.owner, 100);
     fixture_run();
     const pb_size_t kinds[] = {KIND(registered),    KIND(snapshot_grant), KIND(snapshot_lock),
                                KIND(snapshot_lock), KIND(snapshot_lock),  KIND(snapshot_end)};
@@ -923,7 +923,7 @@ Test(point_stream, a_point_receives_the_end_of_another_instance_only_if_its_repo
     subscribe_bytes(buf_slice(&bytes));
     buf_free(&bytes);
     expect_not(f.ended, "%s", f.message);
-    f.point->on_admitted(f.owner, newest(), false);
+    f.point->on_admitted(f.owner, newest());
     fixture_run();
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         const struct point ended = {.id = slice_str(cases[i].id),

@@ -296,11 +296,11 @@ uint64_t world_revoke(struct world *world)
 
 /* --- Nodes -------------------------------------------------------------------------------------------------------- */
 
-static void on_admitted(void *arg, void *owner, uint64_t revision, bool again)
+static void on_admitted(void *arg, void *owner, uint64_t revision)
 {
     struct world_node *node = arg;
     struct world_point *point = owner;
-    (void)revision, (void)again;
+    (void)revision;
     node->admitted++;
     /* A point that the leader has admitted receives the current state, including earlier changes. */
     tell_points(node->world, node);

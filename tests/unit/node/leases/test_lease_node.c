@@ -37,9 +37,9 @@ static void on_send(void *arg, uint64_t to, struct slice bytes)
     harness->frames++;
 }
 
-static void on_admitted(void *arg, void *owner, uint64_t revision, bool again)
+static void on_admitted(void *arg, void *owner, uint64_t revision)
 {
-    (void)owner, (void)revision, (void)again;
+    (void)owner, (void)revision;
     ((struct harness *)arg)->admitted++;
 }
 

@@ -146,9 +146,9 @@ static void record_received(void *owner, const char *word, uint64_t number)
     (void)snprintf(heard + len, sizeof heard - len, "%s %u; ", word, (unsigned)number);
 }
 
-static void on_admitted(void *owner, uint64_t revision, bool again)
+static void on_admitted(void *owner, uint64_t revision)
 {
-    record_received(owner, again ? "again" : "admitted", revision);
+    record_received(owner, "admitted", revision);
 }
 
 static void on_pong(void *owner, uint64_t sequence, struct lease_renewal renewal)
@@ -249,7 +249,7 @@ Test(point_mail, an_admission_is_reported_when_the_store_has_applied_its_revisio
     heard_is("admitted 10; ");
     core_point_on_admitted(point, 10);
     deliver_mail();
-    heard_is("again 10; ");
+    heard_is("admitted 10; ");
     close_point(point);
 }
 
@@ -265,7 +265,6 @@ Test(point_mail, a_later_admission_replaces_one_that_still_waits)
     applied = 20;
     core_points_applied(&leases);
     deliver_mail();
-    /* This is the first admission that the stream receives, so it is not flagged as repeated. */
     heard_is("admitted 20; ");
     close_point(point);
 }
