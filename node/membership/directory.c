@@ -59,15 +59,6 @@ lapse_result directory_begin(struct directory *directory, const struct log_state
     return has_files && result.code == LAPSE_RESOURCE_EXHAUSTED ? lapse_ok() : result;
 }
 
-static bool is_due(bool wanted, int64_t *last_ms, int64_t every_ms)
-{
-    int64_t now_ms = clock_boot_ms();
-    if (!wanted || now_ms - *last_ms < every_ms)
-        return false;
-    *last_ms = now_ms;
-    return true;
-}
-
 static bool has_role(const struct directory *directory, uint64_t id, unsigned role)
 {
     const struct replica_member *member = context_find_member(directory->context, id);
@@ -110,7 +101,8 @@ void directory_housekeep(struct directory *directory)
     struct side_file *latest = &directory->latest;
     if (++directory->rounds % CONFIRM_ROUNDS == 0)
         confirm_members(directory);
-    if (side_file_is_free(latest) && is_due(directory->has_unsaved, &directory->saved_ms, SAVE_MS)) {
+    if (side_file_is_free(latest) && directory->has_unsaved && clock_boot_ms() - directory->saved_ms >= SAVE_MS) {
+        directory->saved_ms = clock_boot_ms();
         directory->has_unsaved = false;
         buf_clear(&latest->image);
         directory_ids_print(&directory->ids, &latest->image);
