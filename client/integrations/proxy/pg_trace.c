@@ -670,19 +670,15 @@ void pg_trace_step_backlog(struct pg_trace *trace)
 
 /* --- Creation and destruction ------------------------------------------------------------------------------------- */
 
-struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg)
+struct pg_trace *pg_trace_new(bool keeps_values, pg_statement_cb each, void *arg)
 {
     struct pg_trace *trace = mem_calloc(1, sizeof *trace);
     buf_init(&trace->copy, PG_TRACE_TEXT_MAX);
     trace->idle_status = 'I';
+    trace->keeps_values = keeps_values;
     trace->each = each;
     trace->arg = arg;
     return trace;
-}
-
-void pg_trace_keep_values(struct pg_trace *trace)
-{
-    trace->keeps_values = true;
 }
 
 void pg_trace_free(struct pg_trace *trace, int64_t now_us)

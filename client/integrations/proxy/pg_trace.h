@@ -52,9 +52,8 @@ typedef void (*pg_statement_cb)(void *arg, const struct pg_statement *statement)
 
 struct pg_trace;
 
-struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg);
-/* Also stores parameter values and COPY data from now on. */
-void pg_trace_keep_values(struct pg_trace *trace);
+/* With `keeps_values`, the trace also stores parameter values and COPY data. */
+struct pg_trace *pg_trace_new(bool keeps_values, pg_statement_cb each, void *arg);
 /* Reports pending statements as failed with the result "", and frees the trace. Accepts NULL. */
 void pg_trace_free(struct pg_trace *trace, int64_t now_us);
 /* Adds all pending statements to the backlog, as failed with the result "". No message may follow. */

@@ -252,9 +252,7 @@ static void begin_lines(struct proxy_session *session)
                                             .log_id = session->on_server.log_id,
                                             .keeps_values = session->database->keeps_values};
     session->lines = statement_lines_new(session->upstream->log, &author);
-    session->trace = pg_trace_new(on_statement, session);
-    if (session->database->keeps_values)
-        pg_trace_keep_values(session->trace);
+    session->trace = pg_trace_new(session->database->keeps_values, on_statement, session);
     /* Log the startup settings, because a statement can read them and execute them as SQL. */
     struct buf text;
     buf_init(&text, sizeof session->startup_settings);

@@ -82,8 +82,7 @@ static void receive_bytes(struct connection *connection, bool client, struct sli
 static void replay_input(struct slice input, size_t piece, struct buf *told)
 {
     struct connection connection = {.now_us = 1};
-    connection.trace = pg_trace_new(on_statement, &connection);
-    pg_trace_keep_values(connection.trace);
+    connection.trace = pg_trace_new(true, on_statement, &connection);
     pg_frames_init(&connection.client, PG_TRACE_FRONT_MAX);
     pg_frames_init(&connection.server, 64);
     buf_init(&connection.told, TOLD_MAX);

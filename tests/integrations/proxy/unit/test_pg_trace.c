@@ -35,7 +35,7 @@ static void on_frame(void *arg, char type, struct slice front, uint32_t len)
 static void open_fixture(struct fixture *fixture)
 {
     *fixture = (struct fixture){.now_us = 1};
-    fixture->trace = pg_trace_new(on_statement, fixture);
+    fixture->trace = pg_trace_new(false, on_statement, fixture);
     pg_frames_init(&fixture->client, PG_TRACE_FRONT_MAX);
     pg_frames_init(&fixture->server, 1024);
     buf_init(&fixture->sent, 1 << 20);
