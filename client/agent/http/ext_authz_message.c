@@ -7,19 +7,28 @@
 
 /* --- CheckRequest ------------------------------------------------------------------------------------------------- */
 
-/* Calls `take` for each field that is a message, a string or bytes. */
-static bool each_field(struct slice message,
-                       void (*take)(const struct wire_field *field, struct agent_request *request, bool *ok),
-                       struct agent_request *request)
-{
-    struct wire_reader reader = wire_reader(message);
-    struct wire_field field;
-    bool ok = true;
-    while (ok && wire_next(&reader, &field))
-        if (field.type == WIRE_BYTES)
-            take(&field, request, &ok);
-    return ok && !reader.failed;
-}
+enum field_type { CHECK_REQUEST, ATTRIBUTE_CONTEXT, PEER, REQUEST, HTTP_REQUEST, HEADER_MAP, HEADER, STRING };
+
+/* The fields that the agent reads. No message contains itself, which bounds the recursion of decode_message. */
+static const struct known_field {
+    enum field_type message;
+    uint32_t number;
+    enum field_type type;
+    size_t offset; /* The member of struct agent_request that receives a STRING. */
+} known_fields[] = {
+    {CHECK_REQUEST, 1, ATTRIBUTE_CONTEXT}, /* attributes */
+    {ATTRIBUTE_CONTEXT, 1, PEER},          /* source */
+    {ATTRIBUTE_CONTEXT, 4, REQUEST},       /* request */
+    {PEER, 4, STRING, offsetof(struct agent_request, principal)},
+    {PEER, 5, STRING, offsetof(struct agent_request, certificate)},
+    {REQUEST, 2, HTTP_REQUEST}, /* http */
+    {HTTP_REQUEST, 2, STRING, offsetof(struct agent_request, method)},
+    {HTTP_REQUEST, 3, HEADER},                                         /* headers */
+    {HTTP_REQUEST, 4, STRING, offsetof(struct agent_request, target)}, /* path */
+    {HTTP_REQUEST, 5, STRING, offsetof(struct agent_request, host)},
+    {HTTP_REQUEST, 13, HEADER_MAP}, /* header_map */
+    {HEADER_MAP, 1, HEADER},        /* headers */
+};
 
 /* map<string, string> entry: key = 1, value = 2. HeaderValue: key = 1, value = 2, raw_value = 3. */
 static bool parse_header(struct slice message, struct agent_request *request)
@@ -37,59 +46,23 @@ static bool parse_header(struct slice message, struct agent_request *request)
     return !reader.failed;
 }
 
-/* HeaderMap: headers = 1. */
-static void on_header_map(const struct wire_field *field, struct agent_request *request, bool *ok)
+static bool decode_message(enum field_type type, struct slice message, struct agent_request *request)
 {
-    if (field->number == 1)
-        *ok = parse_header(field->bytes, request);
-}
-
-/* AttributeContext.HttpRequest: method = 2, headers = 3, path = 4, host = 5, header_map = 13. */
-static void on_http(const struct wire_field *field, struct agent_request *request, bool *ok)
-{
-    if (field->number == 2)
-        request->method = field->bytes;
-    else if (field->number == 3)
-        *ok = parse_header(field->bytes, request);
-    else if (field->number == 4)
-        request->target = field->bytes;
-    else if (field->number == 5)
-        request->host = field->bytes;
-    else if (field->number == 13)
-        *ok = each_field(field->bytes, on_header_map, request);
-}
-
-/* AttributeContext.Request: http = 2. */
-static void on_request(const struct wire_field *field, struct agent_request *request, bool *ok)
-{
-    if (field->number == 2)
-        *ok = each_field(field->bytes, on_http, request);
-}
-
-/* AttributeContext.Peer: principal = 4, certificate = 5. */
-static void on_source(const struct wire_field *field, struct agent_request *request, bool *ok)
-{
-    (void)ok;
-    if (field->number == 4)
-        request->principal = field->bytes;
-    else if (field->number == 5)
-        request->certificate = field->bytes;
-}
-
-/* AttributeContext: source = 1, request = 4. */
-static void on_attributes(const struct wire_field *field, struct agent_request *request, bool *ok)
-{
-    if (field->number == 1)
-        *ok = each_field(field->bytes, on_source, request);
-    else if (field->number == 4)
-        *ok = each_field(field->bytes, on_request, request);
-}
-
-/* CheckRequest: attributes = 1. */
-static void on_check(const struct wire_field *field, struct agent_request *request, bool *ok)
-{
-    if (field->number == 1)
-        *ok = each_field(field->bytes, on_attributes, request);
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    if (type == HEADER)
+        return parse_header(message, request);
+    while (wire_next(&reader, &field))
+        for (size_t i = 0; i < ARRAY_LEN(known_fields); i++) {
+            const struct known_field *known = &known_fields[i];
+            if (known->message != type || known->number != field.number || field.type != WIRE_BYTES)
+                continue;
+            if (known->type == STRING)
+                memcpy((char *)request + known->offset, &field.bytes, sizeof field.bytes);
+            else if (!decode_message(known->type, field.bytes, request))
+                return false;
+        }
+    return !reader.failed;
 }
 
 bool ext_authz_decode(struct slice message, struct agent_request *request)
@@ -100,13 +73,11 @@ bool ext_authz_decode(struct slice message, struct agent_request *request)
     request->method = request->target = request->host = none;
     request->address = request->principal = request->certificate = none;
     request->connection = (struct agent_reported_connection){.client.port = 0};
-    return each_field(message, on_check, request);
+    return decode_message(CHECK_REQUEST, message, request);
 }
 
 /* --- CheckResponse ------------------------------------------------------------------------------------------------ */
 
-/* google.rpc.Code. */
-enum { RPC_PERMISSION_DENIED = 7, RPC_UNAUTHENTICATED = 16 };
 /* HeaderValueOption.HeaderAppendAction that replaces an existing header, so that a client cannot supply its own
  * value. */
 #define OVERWRITE_IF_EXISTS_OR_ADD 2
@@ -153,7 +124,7 @@ lapse_result ext_authz_encode(const struct agent_response *response, struct buf 
     struct wire_writer writer = wire_writer(out);
     size_t status = wire_begin(&writer, 1);
     if (!response->permit) {
-        wire_put_uint(&writer, 1, response->status == 401 ? RPC_UNAUTHENTICATED : RPC_PERMISSION_DENIED);
+        wire_put_uint(&writer, 1, response->status == 401 ? LAPSE_UNAUTHENTICATED : LAPSE_PERMISSION_DENIED);
         wire_put_bytes(&writer, 2, slice_str(response->reason));
     }
     wire_end(&writer, status);
