@@ -154,12 +154,12 @@ static lapse_result parse_text(const json_t *value, const char *key, char *out, 
     return lapse_ok();
 }
 
-static lapse_result parse_thumbprint(const json_t *value, struct agent_check_request *check, struct lapse_error *error)
+static lapse_result parse_hash(const json_t *value, const char *key, uint8_t hash[32], bool *is_present,
+                               struct lapse_error *error)
 {
-    if (!json_is_string(value) ||
-        !value_parse_hex(json_string_value(value), check->certificate_sha256, sizeof check->certificate_sha256))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 must be 64 hexadecimal digits");
-    check->has_certificate = true;
+    if (!json_is_string(value) || !value_parse_hex(json_string_value(value), hash, 32))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be 64 hexadecimal digits", key);
+    *is_present = true;
     return lapse_ok();
 }
 
@@ -174,15 +174,6 @@ static lapse_result parse_certificate(const json_t *value, struct agent_check_re
     memcpy(check->key_sha256, presented.key_hash, sizeof check->key_sha256);
     check->login_signer = presented.login_signer;
     check->has_certificate = check->has_key = true;
-    return lapse_ok();
-}
-
-static lapse_result parse_key(const json_t *value, struct agent_check_request *check, struct lapse_error *error)
-{
-    if (!json_is_string(value) ||
-        !value_parse_hex(json_string_value(value), check->key_sha256, sizeof check->key_sha256))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "key_sha256 must be 64 hexadecimal digits");
-    check->has_key = true;
     return lapse_ok();
 }
 
@@ -253,11 +244,11 @@ static lapse_result parse_member(const char *key, const json_t *value, struct ag
     if (strcmp(key, "address") == 0)
         return parse_address(value, check, error);
     if (strcmp(key, "certificate_sha256") == 0)
-        return parse_thumbprint(value, check, error);
+        return parse_hash(value, key, check->certificate_sha256, &check->has_certificate, error);
     if (strcmp(key, "certificate") == 0)
         return parse_certificate(value, check, error);
     if (strcmp(key, "key_sha256") == 0)
-        return parse_key(value, check, error);
+        return parse_hash(value, key, check->key_sha256, &check->has_key, error);
     if (strcmp(key, "token") == 0)
         return parse_token(value, check, error);
     if (strcmp(key, "revision") == 0)
