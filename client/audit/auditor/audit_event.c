@@ -158,6 +158,13 @@ json_t *audit_base64(struct lapse_bytes bytes)
 
 /* --- Formatting --------------------------------------------------------------------------------------------------- */
 
+struct audit_key audit_key_of(int64_t number)
+{
+    struct audit_key key;
+    snprintf(key.text, sizeof key.text, "%" PRId64, number);
+    return key;
+}
+
 const char *audit_clock(int64_t unix_ms, char out[AUDIT_CLOCK_SIZE])
 {
     if (unix_ms != AUDIT_BOOTSTRAP_TIME_MS)

@@ -494,11 +494,9 @@ json_t *evidence_exposures(const struct grant_evidence *evidence)
 
 void evidence_set_open_exposures(struct grant_evidence *evidence, const struct lapse_exposure *exposures, size_t n)
 {
-    char key[32];
     const char *id;
     json_t *exposure;
-    snprintf(key, sizeof key, "%" PRIu64, evidence->barrier);
-    const json_t *barrier = json_object_get(evidence->barriers, key);
+    const json_t *barrier = json_object_get(evidence->barriers, audit_key_of((int64_t)evidence->barrier).text);
     /* Only operators and auditors can read the event that has resolved an exposure. */
     if (n == 0 && (audit_equals(barrier, "current_outcome", "OUTCOME_ENFORCED") ||
                    audit_equals(barrier, "grant_id", evidence->id)))

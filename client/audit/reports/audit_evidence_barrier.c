@@ -18,13 +18,6 @@
 
 /* Maximum depth of the search for ancestors, because the records may be forged. */
 #define DEPTH_MAX 64
-#define KEY_SIZE 32
-
-static const char *key_of(uint64_t id, char key[KEY_SIZE])
-{
-    snprintf(key, KEY_SIZE, "%" PRIu64, id);
-    return key;
-}
 
 /* Returns whether `grant_id` is the grant or one of its ancestors. */
 static bool is_self_or_ancestor(const struct grant_evidence *evidence, const char *grant_id)
@@ -53,12 +46,12 @@ static bool is_named(const struct grant_evidence *evidence, uint64_t barrier)
 void evidence_add_barrier_points(struct grant_evidence *evidence, const json_t *event)
 {
     json_t *id = audit_member(event, "barrier_id"), *points = audit_member(event, "barrier_points");
-    char key[KEY_SIZE];
+    const struct audit_key key = audit_key_of(audit_value(id));
     if (points == NULL || !is_named(evidence, (uint64_t)audit_value(id)) ||
-        json_object_get(evidence->barriers, key_of((uint64_t)audit_value(id), key)) != NULL)
+        json_object_get(evidence->barriers, key.text) != NULL)
         return;
     json_object_set_new(
-        evidence->barriers, key,
+        evidence->barriers, key.text,
         json_pack("{s:O, s:O, s:b}", "id", id, "points", points, "done", json_integer_value(points) == 0));
 }
 
@@ -86,7 +79,6 @@ bool evidence_add_barrier_completion(struct grant_evidence *evidence, const json
 {
     json_t *barrier = audit_member(event, "barrier"), *exposure;
     uint64_t id = (uint64_t)audit_number(barrier, "id");
-    char key[KEY_SIZE];
     if (!is_named(evidence, id))
         return false;
     size_t i;
@@ -95,7 +87,7 @@ bool evidence_add_barrier_completion(struct grant_evidence *evidence, const json
         followed += exposure_trail_follow(evidence->exposures, exposure);
     barrier = json_deep_copy(barrier);
     json_object_set_new(barrier, "exposures_followed", json_integer(followed));
-    json_object_set_new(evidence->barriers, key_of(id, key), barrier);
+    json_object_set_new(evidence->barriers, audit_key_of((int64_t)id).text, barrier);
     return true;
 }
 
@@ -148,8 +140,7 @@ static bool count_receipt(json_t *barrier, const json_t *receipt)
  * user's command, but receives the receipts of all points. The outcome must then come from a node. */
 static void note_receipt(struct grant_evidence *evidence, const json_t *event, const json_t *receipt)
 {
-    char key[KEY_SIZE];
-    json_t *barrier = json_object_get(evidence->barriers, key_of((uint64_t)audit_number(receipt, "barrier"), key));
+    json_t *barrier = json_object_get(evidence->barriers, audit_key_of(audit_number(receipt, "barrier")).text);
     if (barrier == NULL || json_is_true(audit_member(barrier, "done")) || !count_receipt(barrier, receipt))
         return;
     json_object_set_new(barrier, "done", json_true());
@@ -180,10 +171,10 @@ uint64_t evidence_barrier_id(const struct grant_evidence *evidence)
 
 void evidence_barrier(struct grant_evidence *evidence, const struct lapse_barrier *barrier)
 {
-    char key[KEY_SIZE];
     if (evidence->barrier == 0 || barrier->id != evidence->barrier)
         return;
-    json_t *known = json_object_get(evidence->barriers, key_of(barrier->id, key));
+    const struct audit_key key = audit_key_of((int64_t)barrier->id);
+    json_t *known = json_object_get(evidence->barriers, key.text);
     if (known != NULL && !barrier->untracked && audit_number(known, "points") != barrier->points)
         return;
     json_t *json = message_json(&schema_barrier, barrier);
@@ -194,5 +185,5 @@ void evidence_barrier(struct grant_evidence *evidence, const struct lapse_barrie
         return;
     }
     json_object_set_new(json, "unrecorded", json_true());
-    json_object_set_new(evidence->barriers, key, json);
+    json_object_set_new(evidence->barriers, key.text, json);
 }

@@ -9,8 +9,6 @@
 #include "client/lib/text/message_json.h"
 #include "proto/grant/grant.h"
 
-#define KEY_SIZE 24
-
 bool exposure_concerns(const json_t *exposure, const struct exposed_access *access)
 {
     size_t i;
@@ -68,12 +66,6 @@ json_t *exposure_of_event(const json_t *event)
 
 /* --- Trails ------------------------------------------------------------------------------------------------------- */
 
-static const char *format_key(const json_t *exposure, char key[KEY_SIZE])
-{
-    (void)snprintf(key, KEY_SIZE, "%" PRId64, audit_number(exposure, "id"));
-    return key;
-}
-
 json_t *exposure_trail_new(void)
 {
     return json_pack("{s:{}}", "all");
@@ -86,11 +78,11 @@ json_t *exposure_trail_all(const json_t *trail)
 
 bool exposure_trail_follow(json_t *trail, const json_t *exposure)
 {
-    char key[KEY_SIZE];
+    const struct audit_key key = audit_key_of(audit_number(exposure, "id"));
     if (audit_equals(exposure, "kind", "EXPOSURE_CHECK_ONLY"))
         return false;
-    if (json_object_get(exposure_trail_all(trail), format_key(exposure, key)) == NULL)
-        json_object_set_new(exposure_trail_all(trail), key, json_deep_copy(exposure));
+    if (json_object_get(exposure_trail_all(trail), key.text) == NULL)
+        json_object_set_new(exposure_trail_all(trail), key.text, json_deep_copy(exposure));
     return true;
 }
 
@@ -105,11 +97,11 @@ static bool is_same_entry(const json_t *event, const json_t *other)
  * splits an exposure, however, the remainder is opened after the attestation. */
 const json_t *exposure_trail_add(json_t *trail, const json_t *event, bool is_relevant)
 {
-    char key[KEY_SIZE];
+    const struct audit_key key = audit_key_of(audit_number(event, "exposure.id"));
     const json_t *exposure = audit_member(event, "exposure"), *opened = json_object_get(trail, "last_opened"),
                  *attested = json_object_get(trail, "last_attested");
     json_t *all = exposure_trail_all(trail);
-    bool is_followed = json_object_get(all, format_key(exposure, key)) != NULL || is_relevant;
+    bool is_followed = json_object_get(all, key.text) != NULL || is_relevant;
     if (audit_member(exposure, "resolution") == NULL) {
         is_followed |=
             is_same_entry(event, attested) && audit_number(event, "revision") == audit_number(attested, "revision") + 1;
@@ -121,8 +113,8 @@ const json_t *exposure_trail_add(json_t *trail, const json_t *event, bool is_rel
         json_object_set_new(trail, "last_attested", json_deep_copy(event));
     }
     if (is_followed)
-        json_object_set_new(all, key, exposure_of_event(event));
-    return json_object_get(all, key);
+        json_object_set_new(all, key.text, exposure_of_event(event));
+    return json_object_get(all, key.text);
 }
 
 const json_t *exposure_trail_find_open(const json_t *trail)

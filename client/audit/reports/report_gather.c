@@ -279,9 +279,9 @@ static void handle_receipts(struct report *report, const json_t *event)
     size_t i;
     json_t *receipt;
     json_array_foreach (audit_member(event, "receipts"), i, receipt) {
-        char key[32];
-        snprintf(key, sizeof key, "%" PRId64, audit_number(receipt, "barrier"));
-        json_array_append_new(array_of(report->open_receipts, key), json_integer(audit_number(receipt, "time_ms")));
+        const struct audit_key key = audit_key_of(audit_number(receipt, "barrier"));
+        json_array_append_new(array_of(report->open_receipts, key.text),
+                              json_integer(audit_number(receipt, "time_ms")));
         /* An exposure counts only while it is open. A point that only checks access has no recorded exposures. */
         if (json_is_true(audit_member(receipt, "not_ended")) &&
             json_object_get(report->exposed_points, audit_text(receipt, "point")) == NULL &&
@@ -297,10 +297,9 @@ static void handle_receipts(struct report *report, const json_t *event)
 /* Marks a barrier as complete, unless its BARRIER_COMPLETED event has already been stored. */
 static void confirm_barrier(struct report *report, int64_t barrier)
 {
-    char key[32];
-    snprintf(key, sizeof key, "%" PRId64, barrier);
-    if (json_object_get(report->confirmed, key) == NULL)
-        json_object_set_new(report->confirmed, key, json_true());
+    const struct audit_key key = audit_key_of(barrier);
+    if (json_object_get(report->confirmed, key.text) == NULL)
+        json_object_set_new(report->confirmed, key.text, json_true());
 }
 
 /* Handles BARRIER_COMPLETED. An unsuccessful barrier counts as confirmed once its exposures are resolved. */
@@ -308,20 +307,19 @@ static void handle_barrier_completed(struct report *report, const json_t *event)
 {
     const json_t *barrier = audit_member(event, "barrier");
     int64_t began = audit_number(barrier, "time_ms");
-    char key[32];
+    const struct audit_key key = audit_key_of(audit_number(barrier, "id"));
     size_t i;
     json_t *time;
-    snprintf(key, sizeof key, "%" PRId64, audit_number(barrier, "id"));
     json_t *exposures = audit_member(event, "exposures");
-    json_object_set(report->confirmed, key, exposures != NULL ? exposures : json_true());
+    json_object_set(report->confirmed, key.text, exposures != NULL ? exposures : json_true());
     if (report_in_period(report, audit_number(event, "time_ms"))) {
         count_event(report, event, "enforced");
         numbers_add(&report->barriers, audit_number(barrier, "done_ms") - began);
-        json_array_foreach (json_object_get(report->open_receipts, key), i, time) {
+        json_array_foreach (json_object_get(report->open_receipts, key.text), i, time) {
             numbers_add(&report->receipts, json_integer_value(time) - began);
         }
     }
-    json_object_del(report->open_receipts, key);
+    json_object_del(report->open_receipts, key.text);
 }
 
 /* The final event of a bulk revocation has the number of points in its barrier. */
@@ -347,9 +345,8 @@ static void update_table(json_t *table, const char *name, json_t *value, bool ha
 static void handle_exposure(struct report *report, const json_t *event)
 {
     json_t *exposure = exposure_of_event(event);
-    char id[32];
-    snprintf(id, sizeof id, "%" PRId64, audit_number(exposure, "id"));
-    update_table(report->exposures, id, exposure, audit_equals(event, "type", "EVENT_EXPOSURE_RESOLVED"));
+    update_table(report->exposures, audit_key_of(audit_number(exposure, "id")).text, exposure,
+                 audit_equals(event, "type", "EVENT_EXPOSURE_RESOLVED"));
     json_object_set_new(report->exposed_points, audit_text(exposure, "point"), json_true());
     if (exposure_is_attested(exposure)) {
         count_event(report, event, "exposures_attested");

@@ -225,18 +225,15 @@ struct judging {
 /* Only a revocation needs confirmations. Enforcement points detect the other terminal states themselves. */
 static bool is_enforced(const struct judging *judging, const struct grant_history *grant)
 {
-    char barrier[32];
     if (grant->state != LAPSE_STATE_REVOKED || grant->activated_ms == 0 || grant->has_no_points)
         return true;
-    snprintf(barrier, sizeof barrier, "%" PRIu64, grant->barrier_id);
-    return json_object_get(judging->report->confirmed, barrier) != NULL;
+    return json_object_get(judging->report->confirmed, audit_key_of((int64_t)grant->barrier_id).text) != NULL;
 }
 
 static bool is_exposed(const struct report *report, const struct grant_history *grant)
 {
     const struct exposed_access access = {grant->id, grant->subject, grant->resource, grant->activated_ms,
                                           grant->ended_ms};
-    char key[32];
     const char *id;
     size_t i;
     json_t *exposure;
@@ -244,13 +241,10 @@ static bool is_exposed(const struct report *report, const struct grant_history *
         if (exposure_concerns(exposure, &access))
             return true;
     /* The barrier also covers the grant's extensions and descendants. */
-    snprintf(key, sizeof key, "%" PRIu64, grant->barrier_id);
-    const json_t *matched = json_object_get(report->confirmed, key);
-    json_array_foreach (matched, i, exposure) {
-        snprintf(key, sizeof key, "%" PRId64, audit_number(exposure, "id"));
-        if (json_object_get(report->exposures, key) != NULL)
+    const json_t *matched = json_object_get(report->confirmed, audit_key_of((int64_t)grant->barrier_id).text);
+    json_array_foreach (matched, i, exposure)
+        if (json_object_get(report->exposures, audit_key_of(audit_number(exposure, "id")).text) != NULL)
             return true;
-    }
     return false;
 }
 

@@ -39,20 +39,13 @@ static void add_rounds(json_t *entry, const json_t *target, int64_t time_ms)
 
 #define HOUR_MS ((int64_t)3600 * 1000)
 
-/* Formats the key under which `tested` marks an hour with a report. */
-static const char *hour_of(int64_t time_ms, char key[32])
-{
-    snprintf(key, 32, "%" PRId64, time_ms / HOUR_MS);
-    return key;
-}
-
 /* Records when a prober has reported and how many rounds, for comparison with its grants in that interval. */
 static void count_tested(struct report *report, const char *prober, const json_t *target, int64_t time_ms)
 {
-    char key[REPORT_PROBE_KEY], hour[32];
+    char key[REPORT_PROBE_KEY];
     snprintf(key, sizeof key, "%s %s", prober, audit_text(target, "resource"));
     json_t *tested = report_row_of(report->tested, key);
-    json_object_set_new(tested, hour_of(time_ms, hour), json_true());
+    json_object_set_new(tested, audit_key_of(time_ms / HOUR_MS).text, json_true());
     if (!report_in_period(report, time_ms))
         return;
     if (audit_number(tested, "first_ms") == 0)
@@ -87,14 +80,14 @@ void report_add_probe_result(struct report *report, const json_t *event)
  * resource. */
 bool report_is_probe_grant(const struct report *report, const struct grant_history *grant)
 {
-    char key[REPORT_PROBE_KEY], hour[32];
+    char key[REPORT_PROBE_KEY];
     bool is_tested = false;
     if (grant->own_actions == NULL || grant->activated_ms == 0)
         return false;
     snprintf(key, sizeof key, "%s %s", grant->subject, grant->resource);
     const json_t *tested = json_object_get(report->tested, key);
     for (int64_t ms = -REPORT_PROBE_STALE_MS; ms <= REPORT_PROBE_STALE_MS && !is_tested; ms += HOUR_MS)
-        is_tested = json_object_get(tested, hour_of(grant->activated_ms + ms, hour)) != NULL;
+        is_tested = json_object_get(tested, audit_key_of((grant->activated_ms + ms) / HOUR_MS).text) != NULL;
     return is_tested;
 }
 

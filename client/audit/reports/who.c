@@ -61,21 +61,17 @@ static int64_t end_of(const json_t *grant)
 /* Writes the ID of the barrier of the grant's final event, or "". A descendant grant that a later command revoked has
  * no barrier in its record. The record's revision is written instead, so that the grant is not shown as needing no
  * confirmation. */
-static void barrier_key(const json_t *event, char key[32])
+static int64_t barrier_id_of(const json_t *event)
 {
     int64_t id = audit_number(event, "barrier_id");
     if (id == 0 && audit_equals(event, "type", "EVENT_REVOKED"))
         id = audit_number(event, "revision");
-    *key = '\0';
-    if (id != 0)
-        snprintf(key, 32, "%" PRId64, id);
+    return id;
 }
 
 static json_t *barrier_of(const struct who *who, int64_t id)
 {
-    char key[32];
-    snprintf(key, sizeof key, "%" PRId64, id);
-    return json_object_get(who->barriers, key);
+    return json_object_get(who->barriers, audit_key_of(id).text);
 }
 
 /* Stores the number of points that a barrier waits for, from the final event of a grant or a bulk revocation. */
@@ -91,16 +87,15 @@ static void handle_grant(struct who *who, const json_t *event)
 {
     const json_t *grant = audit_member(event, "grant");
     const char *id = audit_text(grant, "id");
-    char key[32];
     if (!overlaps_period(who, audit_number(grant, "activated_ms"), end_of(grant)) ||
         !resource_overlaps(slice_str(who->resource), slice_str(audit_text(grant, "resource")))) {
         (void)json_object_del(who->grants, id);
         return;
     }
     json_object_set(who->grants, id, (json_t *)(uintptr_t)event);
-    barrier_key(event, key);
-    if (*key != '\0' && json_object_get(who->barriers, key) == NULL)
-        json_object_set_new(who->barriers, key, json_pack("{s:{}}", "receipts"));
+    const int64_t barrier = barrier_id_of(event);
+    if (barrier != 0 && barrier_of(who, barrier) == NULL)
+        json_object_set_new(who->barriers, audit_key_of(barrier).text, json_pack("{s:{}}", "receipts"));
     store_point_count(who, event);
 }
 
@@ -222,9 +217,7 @@ static int compare_grants(const void *a, const void *b)
  * active. */
 static json_t *enforcement_of(const struct who *who, const json_t *event)
 {
-    char key[32];
-    barrier_key(event, key);
-    json_t *barrier = json_object_get(who->barriers, key);
+    json_t *barrier = barrier_of(who, barrier_id_of(event));
     if (barrier == NULL)
         return json_null();
     json_t *json = json_copy(barrier);
