@@ -23,6 +23,14 @@ static const struct lookalike {
     {"\u20A9", "/"},
 };
 
+struct slice agent_next_part(struct slice *text, char separator)
+{
+    const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, separator, text->len);
+    const struct slice part = end == NULL ? *text : slice_of(text->data, (size_t)(end - text->data));
+    *text = end == NULL ? slice_of(NULL, 0) : slice_of(end + 1, text->len - part.len - 1);
+    return part;
+}
+
 bool agent_percent_decode(struct slice text, bool form, char *out, size_t size, size_t *len)
 {
     size_t n = 0;
@@ -132,18 +140,14 @@ static bool has_second_escape(struct slice path)
 
 static const char *find_ambiguous_segment(struct slice path)
 {
-    const char *fault = NULL;
-    while (path.len > 0 && fault == NULL) {
-        const uint8_t *slash = memchr(path.data, '/', path.len);
-        struct slice segment = slice_of(path.data, slash == NULL ? path.len : (size_t)(slash - path.data));
-        size_t used = segment.len + (slash != NULL);
+    while (path.len > 0) {
+        const struct slice segment = agent_next_part(&path, '/');
         if (segment.len == 0)
-            fault = "the path has an empty segment";
-        else if (segment.data[0] == ' ' || segment.data[segment.len - 1] == ' ')
-            fault = "the path has a segment that starts or ends with a space";
-        path = slice_of(path.data + used, path.len - used);
+            return "the path has an empty segment";
+        if (segment.data[0] == ' ' || segment.data[segment.len - 1] == ' ')
+            return "the path has a segment that starts or ends with a space";
     }
-    return fault;
+    return NULL;
 }
 
 /* Returns the reason why servers could interpret the path differently, or NULL. `path` is `raw` after decoding. */
@@ -182,10 +186,8 @@ const char *agent_target_parse(struct slice target, struct agent_target *out)
         return "the proxy did not pass the original request URI";
     if (target.data[0] != '/')
         return "the request URI does not begin with a slash";
-    const uint8_t *mark = memchr(target.data, '?', target.len);
-    size_t len = mark == NULL ? target.len : (size_t)(mark - target.data);
-    out->query = mark == NULL ? slice_of(NULL, 0) : slice_of(mark + 1, target.len - len - 1);
-    const char *fault = parse_path(slice_of(target.data + 1, len - 1), out);
+    out->query = slice_of(target.data + 1, target.len - 1);
+    const char *fault = parse_path(agent_next_part(&out->query, '?'), out);
     if (fault != NULL)
         return fault;
     if (out->path_len > 0 && out->path[out->path_len - 1] == '/')
@@ -198,12 +200,9 @@ struct slice agent_target_segment(const struct agent_target *target, uint32_t n)
 {
     struct slice rest = slice_of(target->path, target->path_len);
     while (rest.len > 0) {
-        const uint8_t *slash = memchr(rest.data, '/', rest.len);
-        struct slice segment = slice_of(rest.data, slash == NULL ? rest.len : (size_t)(slash - rest.data));
-        size_t used = segment.len + (slash != NULL);
+        const struct slice segment = agent_next_part(&rest, '/');
         if (--n == 0)
             return segment;
-        rest = slice_of(rest.data + used, rest.len - used);
     }
     return slice_of(NULL, 0);
 }
@@ -257,16 +256,12 @@ enum agent_query_found agent_target_query(const struct agent_target *target, str
     if (query.len > 0 && memchr(query.data, ';', query.len) != NULL)
         return AGENT_QUERY_AMBIGUOUS;
     while (query.len > 0) {
-        const uint8_t *end = memchr(query.data, '&', query.len);
-        struct slice parameter = slice_of(query.data, end == NULL ? query.len : (size_t)(end - query.data));
-        size_t used = parameter.len + (end != NULL);
-        query = slice_of(query.data + used, query.len - used);
-        const uint8_t *equals = parameter.len == 0 ? NULL : memchr(parameter.data, '=', parameter.len);
-        size_t name_len = equals == NULL ? parameter.len : (size_t)(equals - parameter.data);
-        n_alike += name_resembles(slice_of(parameter.data, name_len), name);
-        if (!name_equals(slice_of(parameter.data, name_len), name))
+        struct slice value = agent_next_part(&query, '&');
+        const struct slice key = agent_next_part(&value, '=');
+        n_alike += name_resembles(key, name);
+        if (!name_equals(key, name))
             continue;
-        found = equals == NULL ? slice_of(NULL, 0) : slice_of(equals + 1, parameter.len - name_len - 1);
+        found = value;
         n++;
     }
     if (n == 0)
