@@ -60,6 +60,13 @@ const char *html_style(void)
     return style;
 }
 
+void html_element(FILE *out, const char *open, const char *text, const char *close)
+{
+    fputs(open, out);
+    html_text(out, text);
+    fputs(close, out);
+}
+
 void html_begin(FILE *out, const char *title)
 {
     fputs("<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n"
@@ -68,25 +75,20 @@ void html_begin(FILE *out, const char *title)
           "'unsafe-inline'\">\n<title>",
           out);
     html_text(out, title);
-    fprintf(out, "</title>\n<style>%s</style>\n</head>\n<body>\n<main>\n<h1>", style);
-    html_text(out, title);
-    fputs("</h1>\n", out);
+    fprintf(out, "</title>\n<style>%s</style>\n</head>\n<body>\n<main>\n", style);
+    html_element(out, "<h1>", title, "</h1>\n");
 }
 
 void html_end(FILE *out, const char *footer)
 {
-    fputs("</main>\n<footer>", out);
-    html_text(out, footer);
-    fputs("</footer>\n</body>\n</html>\n", out);
+    html_element(out, "</main>\n<footer>", footer, "</footer>\n</body>\n</html>\n");
 }
 
 /* --- Page elements ------------------------------------------------------------------------------------------------ */
 
 void html_paragraph(FILE *out, const char *text)
 {
-    fputs("<p>", out);
-    html_text(out, text);
-    fputs("</p>\n", out);
+    html_element(out, "<p>", text, "</p>\n");
 }
 
 void html_facts(FILE *out)
@@ -98,11 +100,8 @@ void html_fact(FILE *out, const char *name, const char *value)
 {
     if (*value == '\0')
         return;
-    fputs("<dt>", out);
-    html_text(out, name);
-    fputs("</dt><dd>", out);
-    html_text(out, value);
-    fputs("</dd>\n", out);
+    html_element(out, "<dt>", name, "</dt>");
+    html_element(out, "<dd>", value, "</dd>\n");
 }
 
 void html_facts_end(FILE *out)
@@ -113,11 +112,8 @@ void html_facts_end(FILE *out)
 void html_table(FILE *out, int n, const char *const *titles)
 {
     fputs("<div class=\"table\" tabindex=\"0\"><table>\n<thead><tr>", out);
-    for (int i = 0; i < n; i++) {
-        fputs("<th>", out);
-        html_text(out, titles[i]);
-        fputs("</th>", out);
-    }
+    for (int i = 0; i < n; i++)
+        html_element(out, "<th>", titles[i], "</th>");
     fputs("</tr>\n</thead>\n<tbody>\n", out);
 }
 

@@ -15,6 +15,8 @@ void html_begin(FILE *out, const char *title);
 const char *html_style(void);
 void html_end(FILE *out, const char *footer);
 
+/* Writes the escaped `text` between two pieces of trusted markup. */
+void html_element(FILE *out, const char *open, const char *text, const char *close);
 void html_paragraph(FILE *out, const char *text);
 
 /* Starts a list of names and values. Call html_fact for each pair, and then html_facts_end. Empty values are

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/html_page.h"
 
@@ -38,28 +39,18 @@ static void plot_text(FILE *out, double x, double y, const char *anchor, const c
     fputs("</text>\n", out);
 }
 
-static int64_t find_max_value(const struct plot_bar *bars, size_t n)
-{
-    int64_t greatest = 1;
-    for (size_t i = 0; i < n; i++)
-        greatest = bars[i].value > greatest ? bars[i].value : greatest;
-    return greatest;
-}
-
-static size_t longest_label(const struct plot_bar *bars, size_t n)
-{
-    size_t longest = 1;
-    for (size_t i = 0; i < n; i++)
-        longest = strlen(bars[i].label) > longest ? strlen(bars[i].label) : longest;
-    return longest;
-}
-
 void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t n)
 {
     double even = n == 0 ? WIDTH : WIDTH / (double)n, step = even < BAR_MAX ? even : BAR_MAX,
            bar_area = HEIGHT - FOOT - HEAD;
-    double scale = bar_area / (double)find_max_value(bars, n);
-    size_t every = (size_t)((double)(longest_label(bars, n) * 7 + 8) / step) + 1;
+    int64_t max_value = 1;
+    size_t longest_label = 1;
+    for (size_t i = 0; i < n; i++) {
+        max_value = max_i64(max_value, bars[i].value);
+        longest_label = max_u64(longest_label, strlen(bars[i].label));
+    }
+    double scale = bar_area / (double)max_value;
+    size_t every = (size_t)((double)(longest_label * 7 + 8) / step) + 1;
     char number[32];
     plot_begin(out, title, HEIGHT);
     for (size_t i = 0; i < n; i++) {

@@ -6,27 +6,19 @@
 #include "client/audit/reports/html_plot.h"
 #include "client/audit/reports/layout.h"
 
-/* Prints the escaped `text` between two pieces of markup. */
-static void print_element(FILE *out, const char *open, const char *text, const char *close)
-{
-    fputs(open, out);
-    html_text(out, text);
-    fputs(close, out);
-}
-
 /* Prints each cell from `first` on as an element. */
 static void print_cells(FILE *out, const struct layout_block *block, size_t first, const char *open, const char *close)
 {
     for (size_t i = first; i < block->n_cells; i++)
-        print_element(out, open, block->cells[i].text, close);
+        html_element(out, open, block->cells[i].text, close);
 }
 
 static void print_figures(FILE *out, const struct layout_block *block)
 {
     fputs("<div class=\"figures\">\n", out);
     for (size_t i = 0; i < block->n_cells; i += 2) {
-        print_element(out, "<div class=\"figure\"><b>", block->cells[i + 1].text, "</b>");
-        print_element(out, "<span>", block->cells[i].text, "</span></div>\n");
+        html_element(out, "<div class=\"figure\"><b>", block->cells[i + 1].text, "</b>");
+        html_element(out, "<span>", block->cells[i].text, "</span></div>\n");
     }
     fputs("</div>\n", out);
 }
@@ -52,8 +44,8 @@ static void print_hashes(FILE *out, const struct layout_block *block)
 {
     html_table(out, 2, (const char *const[]){"Record", "SHA-256 of the chain up to this record"});
     for (size_t i = 0; i < block->n_cells; i += 2) {
-        print_element(out, "<tr><td>", block->cells[i].text, "</td>");
-        print_element(out, "<td><code>", block->cells[i + 1].text, "</code></td></tr>\n");
+        html_element(out, "<tr><td>", block->cells[i].text, "</td>");
+        html_element(out, "<td><code>", block->cells[i + 1].text, "</code></td></tr>\n");
     }
     html_table_end(out);
 }
@@ -63,11 +55,11 @@ static void print_timeline(FILE *out, const struct layout_block *block)
     fputs("<ol class=\"time\">\n", out);
     for (size_t i = 0; i < block->n_cells; i += 4) {
         const struct layout_cell *row = &block->cells[i];
-        print_element(out, "<li class=\"", row[0].style, "\">");
-        print_element(out, "<span class=\"when\">", row[0].text, "");
-        print_element(out, " · record ", row[1].text, "</span>");
-        print_element(out, "<br><b>", row[2].text, "</b>");
-        print_element(out, *row[3].text == '\0' ? "" : "<br>", row[3].text, "</li>\n");
+        html_element(out, "<li class=\"", row[0].style, "\">");
+        html_element(out, "<span class=\"when\">", row[0].text, "");
+        html_element(out, " · record ", row[1].text, "</span>");
+        html_element(out, "<br><b>", row[2].text, "</b>");
+        html_element(out, *row[3].text == '\0' ? "" : "<br>", row[3].text, "</li>\n");
     }
     fputs("</ol>\n", out);
 }
@@ -77,7 +69,7 @@ static void print_bars(FILE *out, const struct layout_block *block)
     struct plot_bar *bars = mem_calloc(block->n_cells, sizeof *bars);
     for (size_t i = 1; i < block->n_cells; i++)
         bars[i - 1] = (struct plot_bar){block->cells[i].text, block->cells[i].to};
-    print_element(out, "<p class=\"note\">", block->cells[0].text, "</p>\n");
+    html_element(out, "<p class=\"note\">", block->cells[0].text, "</p>\n");
     plot_bars(out, block->cells[0].text, bars, block->n_cells - 1);
     free(bars);
 }
@@ -110,8 +102,8 @@ static void print_block(FILE *out, const struct layout_block *block)
         html_paragraph(out, block->cells[0].text);
         break;
     case BLOCK_VERDICT:
-        print_element(out, "<div class=\"verdict ", block->cells[0].style, "\">");
-        print_element(out, "<b>", block->cells[0].text, "</b>\n");
+        html_element(out, "<div class=\"verdict ", block->cells[0].style, "\">");
+        html_element(out, "<b>", block->cells[0].text, "</b>\n");
         print_cells(out, block, 1, "<p>", "</p>\n");
         fputs("</div>\n", out);
         break;
