@@ -84,13 +84,6 @@ static void remove_session(struct local_session *session)
     session_free(session);
 }
 
-static void generate_id(char id[LOCAL_SESSION_ID_SIZE])
-{
-    uint8_t random[(LOCAL_SESSION_ID_SIZE - 1) / 2];
-    CHECK(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
-    slice_to_hex(slice_of(random, sizeof random), id);
-}
-
 static bool has_client(const struct local_session *session, const struct local_process *client)
 {
     return session->record.client.pid == client->pid && session->record.client.start == client->start;
@@ -164,24 +157,32 @@ static lapse_result begin_guard_session(struct local_session *session, struct la
                                      &session->guarded, error);
 }
 
-static lapse_result start_session(struct local_session *session, struct lapse_error *error)
+/* Gives `record` its ID and its cgroup, and starts a session with a copy of it. Takes ownership of `client`. */
+static lapse_result start_session(struct local_sessions *sessions, struct local_record *record,
+                                  const struct process_handle *client, struct lapse_error *error)
 {
     struct lapse_guard_decision decision;
-    struct local_record *record = &session->record;
+    uint8_t random[(LOCAL_SESSION_ID_SIZE - 1) / 2];
+    CHECK(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
+    slice_to_hex(slice_of(random, sizeof random), record->id);
     if (record->end_processes)
         (void)session_cgroup_enter(&record->cgroup, record->id, record->client.pid);
-    lapse_result result = local_record_write(session->owner->directory, record, error);
+    struct local_session *session = session_new(sessions, record, client);
+    lapse_result result = local_record_write(sessions->directory, record, error);
     if (lapse_is_ok(result))
         result = begin_guard_session(session, &decision, error);
     if (lapse_is_ok(result) && session->guarded == NULL)
         result =
             lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant became invalid while the session was starting: %s",
                        reason_text(decision.verdict));
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
+        add_session(session);
         return result;
+    }
     session_cgroup_leave(&record->cgroup, record->client.pid);
     session_cgroup_remove(&record->cgroup);
-    local_record_remove(session->owner->directory, record->id);
+    local_record_remove(sessions->directory, record->id);
+    session_free(session);
     return result;
 }
 
@@ -228,13 +229,7 @@ lapse_result local_session_expect(struct local_sessions *sessions, const struct 
     lapse_result result = check_capacity(sessions, record.check.subject, error);
     if (!lapse_is_ok(result) || !process_open(&record.client, &handle))
         return result;
-    generate_id(record.id);
-    struct local_session *session = session_new(sessions, &record, &handle);
-    result = start_session(session, error);
-    if (lapse_is_ok(result))
-        add_session(session);
-    else
-        session_free(session);
+    result = start_session(sessions, &record, &handle, error);
     return result.code == LAPSE_RESOURCE_EXHAUSTED ? result : lapse_ok();
 }
 
@@ -248,19 +243,14 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
     lapse_result result = open_client(sessions, request, client, &record, &handle, error);
     if (!lapse_is_ok(result))
         return result;
-    generate_id(record.id);
     memcpy(record.description, request->description, sizeof record.description);
-    struct local_session *session = session_new(sessions, &record, &handle);
-    result = start_session(session, error);
-    if (!lapse_is_ok(result)) {
-        session_free(session);
+    result = start_session(sessions, &record, &handle, error);
+    if (!lapse_is_ok(result))
         return result;
-    }
-    add_session(session);
     for (struct local_session *expected; (expected = find_expected(sessions, &record.client, NULL)) != NULL;)
         remove_session(expected);
     memcpy(begun->id, record.id, sizeof begun->id);
-    begun->has_cgroup = session->record.cgroup.path[0] != '\0';
+    begun->has_cgroup = record.cgroup.path[0] != '\0';
     log_info("session started", LOG_STR("session", record.id), LOG_STR("grant", record.grant), LOG_I64("pid", client),
              LOG_STR("description", record.description));
     return lapse_ok();
