@@ -167,7 +167,6 @@ static void finish_request(struct local_client *client, const struct local_reque
 /* Runs on a worker. */
 static void run_waiting(struct worker_job *job)
 {
-    const uint64_t one = 1;
     struct local_wait *wait = CONTAINER_OF(job, struct local_wait, job);
     struct agent_local *local = wait->local;
     agent_decide_waiting(local->options.decider, &wait->request.check, &wait->response);
@@ -175,8 +174,7 @@ static void run_waiting(struct worker_job *job)
     wait->next = local->done;
     local->done = wait;
     CHECK(pthread_mutex_unlock(&local->lock) == 0);
-    if (write(local->wake, &one, sizeof one) < 0)
-        CHECK(errno == EAGAIN);
+    CHECK(eventfd_write(local->wake, 1) == 0 || errno == EAGAIN);
 }
 
 static void wait_for_cluster(struct local_client *client, const struct local_request *request,
@@ -322,9 +320,8 @@ static void on_event(struct agent_local *local, const struct epoll_event *event)
     if (event->data.ptr == &local->listener) {
         add_client(local, accept4(local->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK));
     } else if (event->data.ptr == &local->wake) {
-        uint64_t count;
-        if (read(local->wake, &count, sizeof count) < 0)
-            CHECK(errno == EAGAIN || errno == EINTR);
+        eventfd_t count;
+        CHECK(eventfd_read(local->wake, &count) == 0 || errno == EAGAIN || errno == EINTR);
     } else if (event->data.ptr != NULL) {
         on_client(event->data.ptr);
     }
@@ -405,12 +402,6 @@ static lapse_result open_listener(const struct agent_config *config, struct hand
     return result;
 }
 
-static void watch_fd(struct agent_local *local, int fd, void *pointer)
-{
-    struct epoll_event event = {.events = EPOLLIN, .data.ptr = pointer};
-    CHECK(epoll_ctl(local->epoll, EPOLL_CTL_ADD, fd, &event) == 0);
-}
-
 static lapse_result restore_state(struct agent_local *local, struct handover *handover, struct lapse_error *error)
 {
     struct handover_file file;
@@ -445,7 +436,8 @@ lapse_result agent_local_start(const struct agent_local_options *options, struct
         agent_local_free(local);
         return result;
     }
-    watch_fd(local, local->wake, &local->wake);
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = &local->wake};
+    CHECK(epoll_ctl(local->epoll, EPOLL_CTL_ADD, local->wake, &event) == 0);
     CHECK(thread_start(&local->thread, run_loop, local) == 0);
     local->running = true;
     *out = local;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -299,9 +300,7 @@ lapse_result local_session_end(struct local_sessions *sessions, const struct loc
 /* EAGAIN means that the counter is full, so the loop will wake anyway. */
 static void wake(const struct local_sessions *sessions)
 {
-    const uint64_t one = 1;
-    if (write(sessions->wake, &one, sizeof one) < 0)
-        CHECK(errno == EAGAIN);
+    CHECK(eventfd_write(sessions->wake, 1) == 0 || errno == EAGAIN);
 }
 
 static void leave_notice(struct local_session *session, const struct lapse_guard_termination *ending)
