@@ -31,7 +31,7 @@ struct lines {
     size_t line_max;
     TAILQ_HEAD(, outgoing) out;
     size_t out_bytes;
-    bool ended, closed;
+    bool ended, closed, is_paused;
 };
 
 /* --- Reading ------------------------------------------------------------------------------------------------------ */
@@ -48,6 +48,7 @@ static bool read_some(struct lines *lines)
 {
     struct buf *in = &lines->in;
     if (lines->callbacks->may_read != NULL && !lines->callbacks->may_read(lines->arg)) {
+        lines->is_paused = true;
         (void)uv_poll_stop(&lines->polls[STDIN_FILENO]);
         return false;
     }
@@ -88,10 +89,17 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 void lines_drain(struct lines *lines)
 {
+    lines->is_paused = false;
     if (!lines->ended)
         (void)uv_poll_start(&lines->polls[STDIN_FILENO], UV_READABLE, on_readable);
     for (int i = 0; i < DRAIN_READS && !lines->ended && read_some(lines); i++)
         continue;
+}
+
+void lines_resume(struct lines *lines)
+{
+    if (lines->is_paused)
+        lines_drain(lines);
 }
 
 /* --- Writing ------------------------------------------------------------------------------------------------------ */

@@ -19,7 +19,7 @@ struct lines_callbacks {
     /* Called just before bytes of a message with a `tag` are written. If it returns false, the message stays queued
      * until lines_withdraw is called. */
     bool (*may_write)(void *arg, void *tag);
-    /* Called before each read, unless it is NULL. If it returns false, reading pauses until lines_drain is called. */
+    /* Called before each read, unless it is NULL. If it returns false, reading pauses until it is resumed. */
     bool (*may_read)(void *arg);
 };
 
@@ -35,6 +35,8 @@ bool lines_send(struct lines *lines, const json_t *message, void *tag);
 bool lines_withdraw(struct lines *lines, void *tag);
 /* Resumes reading, and immediately reads what has arrived, as far as `may_read` allows. */
 void lines_drain(struct lines *lines);
+/* Like lines_drain, but does nothing unless `may_read` has paused reading. */
+void lines_resume(struct lines *lines);
 /* Closes the descriptors and drops queued messages. Accepts NULL. */
 void lines_close(struct lines *lines);
 

@@ -611,7 +611,7 @@ void stdio_server_tick(struct stdio_server *server)
     for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry)) {
         if (link->process != NULL) {
             update_supervisor_deadline(link);
-            lines_drain(link->lines);
+            lines_resume(link->lines);
         }
         if (is_idle(link))
             evict_if_unused(link, clock_boot_ms());
