@@ -92,6 +92,17 @@
          "wait until the change is committed, or until the sessions of the revoked grants are terminated (enforced)"}
 #define REASON_FLAG                                                                                                    \
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "the reason, which is recorded in the audit log"}
+#define REQUIRED_REASON_FLAG                                                                                           \
+    {.name = "reason",                                                                                                 \
+     .value = "TEXT",                                                                                                  \
+     .kind = CLI_TEXT,                                                                                                 \
+     .required = true,                                                                                                 \
+     .help = "the reason, which is recorded in the audit log"}
+#define SOURCE_FLAG                                                                                                    \
+    {.name = "source",                                                                                                 \
+     .value = "TEXT",                                                                                                  \
+     .kind = CLI_TEXT,                                                                                                 \
+     .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log"}
 #define KEYS_FLAG                                                                                                      \
     {.name = "keys",                                                                                                   \
      .value = "FILE|DIR",                                                                                              \

@@ -161,6 +161,14 @@ static int cmd_pki_recovery_key(struct cli *cli)
      .help = "certify the key in this signing request (PEM) instead of generating a key; the names in the request "    \
              "are ignored"}
 
+/* clang-format off */
+#define NEW_CA_FLAGS \
+    {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .required = true, \
+     .help = "the SPIFFE trust domain, for example example.org"}, \
+    {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", \
+     .help = "the validity of the CA certificate, in days"}
+/* clang-format on */
+
 static const struct cli_flag pki_init_flags[] = {
     {
         .name = "dir",
@@ -169,20 +177,7 @@ static const struct cli_flag pki_init_flags[] = {
         .fallback = "pki",
         .help = "the directory for ca.pem and ca.key",
     },
-    {
-        .name = "domain",
-        .value = "DOMAIN",
-        .kind = CLI_TEXT,
-        .required = true,
-        .help = "the SPIFFE trust domain, for example example.org",
-    },
-    {
-        .name = "days",
-        .value = "N",
-        .kind = CLI_NUMBER,
-        .fallback = "3650",
-        .help = "the validity of the CA certificate, in days",
-    },
+    NEW_CA_FLAGS,
     NEW_PASSPHRASE_FLAGS,
     END,
 };
@@ -262,20 +257,7 @@ static const struct cli_flag pki_login_authority_flags[] = {
         .fallback = "pki",
         .help = "the directory for login-ca.pem and login-ca.key",
     },
-    {
-        .name = "domain",
-        .value = "DOMAIN",
-        .kind = CLI_TEXT,
-        .required = true,
-        .help = "the SPIFFE trust domain, for example example.org",
-    },
-    {
-        .name = "days",
-        .value = "N",
-        .kind = CLI_NUMBER,
-        .fallback = "3650",
-        .help = "the validity of the CA certificate, in days",
-    },
+    NEW_CA_FLAGS,
     NEW_PASSPHRASE_FLAGS,
     END,
 };

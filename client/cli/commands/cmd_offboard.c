@@ -193,18 +193,7 @@ static int cmd_offboard(struct cli *cli)
 /* --- Flags and help ----------------------------------------------------------------------------------------------- */
 
 static const struct cli_flag offboard_flags[] = {
-    {
-        .name = "reason",
-        .value = "TEXT",
-        .kind = CLI_TEXT,
-        .required = true,
-        .help = "the reason, which is recorded in the audit log",
-    },
-    UNTIL_FLAG,
-    WAIT_FLAG,
-    YES_FLAG,
-    REQUEST_ID_FLAG,
-    END,
+    REQUIRED_REASON_FLAG, UNTIL_FLAG, WAIT_FLAG, YES_FLAG, REQUEST_ID_FLAG, END,
 };
 EXAMPLES(offboard_examples) = {
     {

@@ -2,6 +2,12 @@
  * Their code is in client/agent/ and client/integrations/. */
 #include "client/cli/command.h"
 
+#define NEW_HISTORY_FLAG                                                                                               \
+    {.name = "accept-new-history",                                                                                     \
+     .kind = CLI_SWITCH,                                                                                               \
+     .help =                                                                                                           \
+         "accept that the cluster's history has changed, and set the saved state aside; investigate the cause first"}
+
 static const struct cli_flag agent_flags[] = {
     {.name = "config", .value = "FILE", .kind = CLI_FILE, .help = "the configuration file; see lapse-agent(5)"},
     {.name = "check-config", .kind = CLI_SWITCH, .help = "validate the configuration, then exit"},
@@ -11,12 +17,7 @@ static const struct cli_flag agent_flags[] = {
         .help = "validate the configuration, list the ways in which a user could bypass the agent, then exit",
     },
     {.name = "example", .kind = CLI_SWITCH, .help = "print an example configuration, then exit"},
-    {
-        .name = "accept-new-history",
-        .kind = CLI_SWITCH,
-        .help = "accept that the cluster's history has changed, and set the saved state aside; investigate the cause "
-                "first",
-    },
+    NEW_HISTORY_FLAG,
     END,
 };
 EXAMPLES(agent_examples) = {
@@ -48,12 +49,7 @@ static const struct cli_flag proxy_flags[] = {
                 "grant, then exit",
     },
     {.name = "example", .kind = CLI_SWITCH, .help = "print an example configuration, then exit"},
-    {
-        .name = "accept-new-history",
-        .kind = CLI_SWITCH,
-        .help = "accept that the cluster's history has changed, and set the saved state aside; investigate the cause "
-                "first",
-    },
+    NEW_HISTORY_FLAG,
     END,
 };
 EXAMPLES(proxy_examples) = {

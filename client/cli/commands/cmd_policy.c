@@ -383,12 +383,7 @@ const struct cli_command command_policy_example = {
 
 static const struct cli_flag policy_apply_flags[] = {
     {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "fail unless this is the current version"},
-    {
-        .name = "source",
-        .value = "TEXT",
-        .kind = CLI_TEXT,
-        .help = "the origin of the files, such as a repository and commit, which is recorded in the audit log",
-    },
+    SOURCE_FLAG,
     {.name = "dry-run", .kind = CLI_SWITCH, .help = "only show what would change"},
     CHANGE_UNTIL_FLAG,
     WAIT_FLAG,
