@@ -63,8 +63,8 @@ void output_receipt_counts(FILE *out, const struct lapse_barrier *barrier);
 void output_barrier(FILE *out, const struct lapse_barrier *barrier);
 /* Prints a revocation's barrier as text, followed by the revoked access or task unless `done->grant` is zeroed. */
 void output_revocation(struct cli *cli, const struct lapse_mutation *done);
-/* Prints an event as one line. */
-void output_event(FILE *out, const struct lapse_event *event);
+/* Prints an event as one line, in the --output format. */
+void output_event(const struct cli *cli, uint64_t epoch, const struct lapse_event *event);
 /* Joins words with `between`, as in "read,connect". Group names may contain a comma, but no space. */
 void output_join(const char *const *words, size_t n, const char *between, char *out, size_t size);
 

@@ -62,14 +62,7 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *
     struct evidence *evidence = arg;
     if (is_done(evidence) || !is_own_event(evidence, event))
         return;
-    FILE *out = evidence->cli->out;
-    if (cli_output(evidence->cli) == CLI_JSON) {
-        output_json_message(out, &schema_watch_message, &(struct watch_message){.epoch = epoch, .event = *event});
-    } else if (cli_output(evidence->cli) == CLI_TABLE) {
-        output_event(out, event);
-    } else if (*event->grant.id != '\0') {
-        fprintf(out, "%s\n", event->grant.id);
-    }
+    output_event(evidence->cli, epoch, event);
     evidence->revoked += event->type == LAPSE_EVENT_REVOKED;
     evidence->cancelled += event->type == LAPSE_EVENT_CANCELLED;
     if (event->type == LAPSE_EVENT_BULK_REVOCATION_COMPLETED &&

@@ -20,8 +20,9 @@
 /* --- add, rotate, remove ------------------------------------------------------------------------------------------ */
 
 /* Adds a SCIM client or rotates its token. The cluster receives only the token's hash. */
-static int put_scim_client(struct cli *cli, bool rotate)
+static int cmd_scim_put(struct cli *cli)
 {
+    const bool rotate = cli->command == &command_scim_rotate;
     uint8_t drawn[TOKEN_BYTES], hash[SHA256_BYTES];
     char token[sizeof TOKEN_PREFIX + 2 * TOKEN_BYTES] = TOKEN_PREFIX;
     const struct lapse_put_scim_client_args args = {
@@ -47,16 +48,6 @@ static int put_scim_client(struct cli *cli, bool rotate)
         fprintf(stderr, "Enter this token at the identity provider now. It is not shown again.\n");
     lapse_change_free(&done);
     return CLI_OK;
-}
-
-static int cmd_scim_add(struct cli *cli)
-{
-    return put_scim_client(cli, false);
-}
-
-static int cmd_scim_rotate(struct cli *cli)
-{
-    return put_scim_client(cli, true);
 }
 
 static int cmd_scim_remove(struct cli *cli)
@@ -231,7 +222,6 @@ static lapse_result each_of(struct cli *cli, const struct cli_list *list, const 
     const struct lapse_list_objects_args args = {
         .page_size = LIMIT_PAGE, .page_token = cli->page_token, .prefix = prefix};
     (void)snprintf(prefix, sizeof prefix, "%s%s", owner, type);
-    cli->page_token[0] = '\0';
     return cli_list_each(cli, list, &args, visit, check, error);
 }
 
@@ -320,7 +310,7 @@ const struct cli_command command_scim_add = {
                "issuer. Requires the operator role.",
     .flags = add_flags,
     .examples = scim_add_examples,
-    .run = cmd_scim_add,
+    .run = cmd_scim_put,
     .remote = true,
 };
 
@@ -359,7 +349,7 @@ const struct cli_command command_scim_rotate = {
                "invalid immediately. Requires the operator role.",
     .flags = rotate_flags,
     .examples = scim_rotate_examples,
-    .run = cmd_scim_rotate,
+    .run = cmd_scim_put,
     .remote = true,
 };
 

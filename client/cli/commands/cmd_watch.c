@@ -147,7 +147,7 @@ static void print_enforcement(FILE *out, const struct lapse_event *event)
         output_escaped(out, "  termination not verified: %s", event->session.failure);
 }
 
-void output_event(FILE *out, const struct lapse_event *event)
+static void print_event(FILE *out, const struct lapse_event *event)
 {
     char clock[VALUE_TIME_SIZE], words[512];
     fprintf(out, "%s  %8" PRIu64 "  %-16s ", value_format_moment(event->time_ms, false, clock), event->revision,
@@ -166,18 +166,23 @@ void output_event(FILE *out, const struct lapse_event *event)
     fflush(out);
 }
 
+void output_event(const struct cli *cli, uint64_t epoch, const struct lapse_event *event)
+{
+    if (cli_output(cli) == CLI_JSON)
+        output_json_message(cli->out, &schema_watch_message, &(struct watch_message){.epoch = epoch, .event = *event});
+    else if (cli_output(cli) == CLI_TABLE)
+        print_event(cli->out, event);
+    else if (*event->grant.id != '\0')
+        fprintf(cli->out, "%s\n", event->grant.id);
+}
+
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *summary)
 {
     const struct lapse_event *event = watch_event_details(summary);
     struct watching *w = arg;
     if (is_done(w))
         return;
-    if (cli_output(w->cli) == CLI_JSON)
-        json_line(w, &(struct watch_message){.epoch = epoch, .event = *event});
-    else if (cli_output(w->cli) == CLI_TABLE)
-        output_event(w->cli->out, event);
-    else if (*event->grant.id != '\0')
-        fprintf(w->cli->out, "%s\n", event->grant.id);
+    output_event(w->cli, epoch, event);
     flush_output(w);
     bool ended = w->until_id != NULL && strcmp(w->until_id, event->grant.id) == 0 &&
                  lapse_grant_state_is_terminal(event->grant.state);
