@@ -24,20 +24,13 @@ struct testing {
     uint32_t passed, failed;
 };
 
-static json_t *outcome_json(const struct policy_test *test, const struct policy_outcome *outcome)
-{
-    char *name = strndup((const char *)test->name.data, test->name.len);
-    json_t *json = json_pack("{s:s, s:b, s:s, s:i}", "test", name, "passed", outcome->as_expected, "verdict",
-                             outcome->verdict, "line", (int)test->at->line);
-    free(name);
-    return json;
-}
-
 static void outcome_print(struct cli *cli, const struct testing *testing, const struct policy_test *test,
                           const struct policy_outcome *outcome)
 {
     if (cli_output(cli) == CLI_JSON) {
-        output_json_line(cli->out, outcome_json(test, outcome));
+        output_json_line(cli->out,
+                         json_pack("{s:s, s:b, s:s, s:i}", "test", (const char *)test->name.data, "passed",
+                                   outcome->as_expected, "verdict", outcome->verdict, "line", (int)test->at->line));
         return;
     }
     if (outcome->as_expected && !cli_given(cli, "verbose"))

@@ -201,25 +201,18 @@ static void print_findings(struct cli *cli, const struct review_result *review, 
 {
     for (size_t i = 0; i < review->n; i++) {
         const struct review_finding *finding = &review->findings[i];
-        if (cli_output(cli) == CLI_JSON) {
-            {
-                json_t *json = json_object();
-                json_object_set_new(json, "finding", json_string(review_kind_name(finding->kind)));
-                json_object_set_new(json, "eligibility", json_string(finding->name));
-                json_object_set_new(json, "who", json_string(finding->principal));
-                json_object_set_new(json, "what", json_string(finding->what));
-                json_object_set_new(json, "number", json_integer(finding->number));
-                json_object_set_new(json, "detail", json_string(finding->detail));
-                output_json_line(cli->out, json);
-            }
-            continue;
-        }
-        output_table_strings(table, review_kind_name(finding->kind), finding->principal, finding->what, finding->detail,
-                             finding->name, NULL);
+        if (cli_output(cli) == CLI_JSON)
+            output_json_line(cli->out,
+                             json_pack("{s:s, s:o*, s:o*, s:o*, s:I, s:o*}", "finding", review_kind_name(finding->kind),
+                                       "eligibility", json_string(finding->name), "who",
+                                       json_string(finding->principal), "what", json_string(finding->what), "number",
+                                       (json_int_t)finding->number, "detail", json_string(finding->detail)));
+        else
+            output_table_strings(table, review_kind_name(finding->kind), finding->principal, finding->what,
+                                 finding->detail, finding->name, NULL);
     }
-    if (cli_output(cli) == CLI_JSON)
-        return;
-    output_table_print(table, cli->out, "Nothing found.");
+    if (cli_output(cli) != CLI_JSON)
+        output_table_print(table, cli->out, "Nothing found.");
 }
 
 static int cmd_review(struct cli *cli)

@@ -12,20 +12,14 @@
 #include "client/lib/api.h"
 #include "proto/grant/grant.h"
 
-static int print_token(struct cli *cli, const struct lapse_mutation *done, const char *token)
+static void print_token(struct cli *cli, const struct lapse_mutation *done, const char *token)
 {
-    if (cli_output(cli) == CLI_JSON) {
-        json_t *json = json_object();
-        json_object_set_new(json, "grant_id", json_string(done->grant.id));
-        json_object_set_new(json, "token", json_string(token));
-        json_object_set_new(json, "deadline_ms",
-                            json_integer(token_deadline_ms(done->grant.deadline_ms, done->grant.token_until_ms)));
-        json_object_set_new(json, "revision", revision_json(done->revision));
-        output_json_line(cli->out, json);
-    } else {
+    const json_int_t deadline_ms = token_deadline_ms(done->grant.deadline_ms, done->grant.token_until_ms);
+    if (cli_output(cli) == CLI_JSON)
+        output_json_line(cli->out, json_pack("{s:s, s:s, s:I, s:o}", "grant_id", done->grant.id, "token", token,
+                                             "deadline_ms", deadline_ms, "revision", revision_json(done->revision)));
+    else
         fprintf(cli->out, "%s\n", token);
-    }
-    return CLI_OK;
 }
 
 /* Creates a new file, readable by its owner only. */
@@ -56,9 +50,10 @@ static int set_token(struct cli *cli, const char *token)
     result = lapse_set_token(cli->client, &args, cli->timeout_ms, &done, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    int code = cli_given(cli, "out") ? CLI_OK : print_token(cli, &done, token);
+    if (!cli_given(cli, "out"))
+        print_token(cli, &done, token);
     lapse_mutation_free(&done);
-    return code;
+    return CLI_OK;
 }
 
 static int cmd_token(struct cli *cli)
