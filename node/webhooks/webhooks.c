@@ -164,49 +164,23 @@ static void commit_cursor(struct hook *hook, uint64_t revision)
 
 /* --- Records ------------------------------------------------------------------------------------------------------ */
 
-struct record {
-    uint64_t epoch, revision;
-    struct slice event;
-};
-
-static void read_record(struct slice message, struct record *record)
-{
-    struct wire_reader reader = wire_reader(message);
-    struct wire_field field;
-    while (wire_next(&reader, &field)) {
-        if (field.number == lapse_v1_AuditRecord_epoch_tag)
-            record->epoch = field.value;
-        else if (field.number == lapse_v1_AuditRecord_revision_tag)
-            record->revision = field.value;
-        else if (field.number == lapse_v1_AuditRecord_event_tag)
-            record->event = field.bytes;
-    }
-}
-
 /* Reads the record at `at` and advances `at`. Skips heads. */
-static bool next_record(struct hook *hook, struct record *record)
+static bool next_record(struct hook *hook, struct hook_record *record)
 {
     struct wire_field message, kind;
-    *record = (struct record){0};
+    *record = (struct hook_record){.cluster = hook->context->cluster};
     while (hook->at < hook->batch.len && record->revision == 0) {
         struct wire_reader reader = wire_reader(slice_of(hook->batch.data + hook->at, hook->batch.len - hook->at));
         CHECK(wire_next(&reader, &message));
         hook->at = (size_t)(reader.at - hook->batch.data);
         struct wire_reader inner = wire_reader(message.bytes);
-        if (wire_next(&inner, &kind) && kind.number == lapse_v1_TailResponse_record_tag)
-            read_record(kind.bytes, record);
+        if (!wire_next(&inner, &kind) || kind.number != lapse_v1_TailResponse_record_tag)
+            continue;
+        record->epoch = wire_find(kind.bytes, lapse_v1_AuditRecord_epoch_tag).value;
+        record->revision = wire_find(kind.bytes, lapse_v1_AuditRecord_revision_tag).value;
+        record->event = wire_find(kind.bytes, lapse_v1_AuditRecord_event_tag).bytes;
     }
     return record->revision != 0;
-}
-
-static int64_t time_of(struct slice event)
-{
-    struct wire_reader reader = wire_reader(event);
-    struct wire_field field;
-    while (wire_next(&reader, &field))
-        if (field.number == FIELD_EVENT_TIME_MS)
-            return (int64_t)field.value;
-    return 0;
 }
 
 static void advance_cursor(struct hook *hook)
@@ -294,16 +268,12 @@ static void start_delivery(struct hook *hook)
 static const char unreadable[] = "cannot format the audit record: it is damaged or was written by another version";
 
 /* Starts the delivery of a record. Returns false if the record is skipped. */
-static bool deliver_record(struct hook *hook, const struct record *record)
+static bool deliver_record(struct hook *hook, const struct hook_record *record)
 {
-    const struct hook_record hook_record = {.cluster = hook->context->cluster,
-                                            .epoch = record->epoch,
-                                            .revision = record->revision,
-                                            .event = record->event};
     hook->current = record->revision;
-    hook->current_ms = time_of(record->event);
-    switch (hook_body_make(hook->options, &hook_record, clock_wall_ms() / 1000, &hook->delivery.headers,
-                           &hook->delivery.body)) {
+    hook->current_ms = (int64_t)wire_find(record->event, FIELD_EVENT_TIME_MS).value;
+    switch (
+        hook_body_make(hook->options, record, clock_wall_ms() / 1000, &hook->delivery.headers, &hook->delivery.body)) {
     case HOOK_BODY_READY:
         start_delivery(hook);
         return true;
@@ -321,7 +291,7 @@ static bool deliver_record(struct hook *hook, const struct record *record)
  * time of the new attempt. */
 static bool deliver_next(struct hook *hook)
 {
-    struct record record;
+    struct hook_record record;
     size_t before = hook->at;
     while (next_record(hook, &record)) {
         if (record.revision > hook->taken && deliver_record(hook, &record)) {
@@ -334,10 +304,10 @@ static bool deliver_next(struct hook *hook)
     return false;
 }
 
-static void add_to_digest(struct hook *hook, const struct record *record)
+static void add_to_digest(struct hook *hook, const struct hook_record *record)
 {
     hook->current = record->revision;
-    hook->current_ms = time_of(record->event);
+    hook->current_ms = (int64_t)wire_find(record->event, FIELD_EVENT_TIME_MS).value;
     if (hook_digest_add(&hook->digest, hook->options, record->event))
         return;
     (void)snprintf(hook->delivery.message, sizeof hook->delivery.message, "%s", unreadable);
@@ -347,7 +317,7 @@ static void add_to_digest(struct hook *hook, const struct record *record)
 /* Delivers all events up to now in one chat message. Returns whether a delivery was started. */
 static bool deliver_digest(struct hook *hook)
 {
-    struct record record;
+    struct hook_record record;
     while (next_record(hook, &record))
         if (record.revision > hook->taken)
             add_to_digest(hook, &record);
