@@ -158,9 +158,9 @@ json_t *audit_base64(struct lapse_bytes bytes)
 
 /* --- Formatting --------------------------------------------------------------------------------------------------- */
 
-struct audit_key audit_key_of(int64_t number)
+struct audit_map_key audit_map_key_of(int64_t number)
 {
-    struct audit_key key;
+    struct audit_map_key key;
     snprintf(key.text, sizeof key.text, "%" PRId64, number);
     return key;
 }

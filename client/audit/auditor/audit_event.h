@@ -49,11 +49,11 @@ int64_t audit_value(const json_t *number);
 /* Returns the member at `path`, or NULL if it is missing. */
 json_t *audit_member(const json_t *object, const char *path);
 
-struct audit_key {
+struct audit_map_key {
     char text[24];
 };
-/* Formats a number as the key of a JSON object, for use as an argument: `audit_key_of(id).text`. */
-struct audit_key audit_key_of(int64_t number);
+/* Formats a number as the key of a JSON object, for use as an argument: `audit_map_key_of(id).text`. */
+struct audit_map_key audit_map_key_of(int64_t number);
 
 /* --- Times for auditors: always in UTC, regardless of the machine's time zone ------------------------------------- */
 

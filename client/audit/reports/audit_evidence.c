@@ -496,7 +496,7 @@ void evidence_set_open_exposures(struct grant_evidence *evidence, const struct l
 {
     const char *id;
     json_t *exposure;
-    const json_t *barrier = json_object_get(evidence->barriers, audit_key_of((int64_t)evidence->barrier).text);
+    const json_t *barrier = json_object_get(evidence->barriers, audit_map_key_of((int64_t)evidence->barrier).text);
     /* Only operators and auditors can read the event that has resolved an exposure. */
     if (n == 0 && (audit_equals(barrier, "current_outcome", "OUTCOME_ENFORCED") ||
                    audit_equals(barrier, "grant_id", evidence->id)))

@@ -46,7 +46,7 @@ static bool is_named(const struct grant_evidence *evidence, uint64_t barrier)
 void evidence_add_barrier_points(struct grant_evidence *evidence, const json_t *event)
 {
     json_t *id = audit_member(event, "barrier_id"), *points = audit_member(event, "barrier_points");
-    const struct audit_key key = audit_key_of(audit_value(id));
+    const struct audit_map_key key = audit_map_key_of(audit_value(id));
     if (points == NULL || !is_named(evidence, (uint64_t)audit_value(id)) ||
         json_object_get(evidence->barriers, key.text) != NULL)
         return;
@@ -87,7 +87,7 @@ bool evidence_add_barrier_completion(struct grant_evidence *evidence, const json
         followed += exposure_trail_follow(evidence->exposures, exposure);
     barrier = json_deep_copy(barrier);
     json_object_set_new(barrier, "exposures_followed", json_integer(followed));
-    json_object_set_new(evidence->barriers, audit_key_of((int64_t)id).text, barrier);
+    json_object_set_new(evidence->barriers, audit_map_key_of((int64_t)id).text, barrier);
     return true;
 }
 
@@ -140,7 +140,7 @@ static bool count_receipt(json_t *barrier, const json_t *receipt)
  * user's command, but receives the receipts of all points. The outcome must then come from a node. */
 static void note_receipt(struct grant_evidence *evidence, const json_t *event, const json_t *receipt)
 {
-    json_t *barrier = json_object_get(evidence->barriers, audit_key_of(audit_number(receipt, "barrier")).text);
+    json_t *barrier = json_object_get(evidence->barriers, audit_map_key_of(audit_number(receipt, "barrier")).text);
     if (barrier == NULL || json_is_true(audit_member(barrier, "done")) || !count_receipt(barrier, receipt))
         return;
     json_object_set_new(barrier, "done", json_true());
@@ -173,7 +173,7 @@ void evidence_barrier(struct grant_evidence *evidence, const struct lapse_barrie
 {
     if (evidence->barrier == 0 || barrier->id != evidence->barrier)
         return;
-    const struct audit_key key = audit_key_of((int64_t)barrier->id);
+    const struct audit_map_key key = audit_map_key_of((int64_t)barrier->id);
     json_t *known = json_object_get(evidence->barriers, key.text);
     if (known != NULL && !barrier->untracked && audit_number(known, "points") != barrier->points)
         return;

@@ -285,7 +285,7 @@ static void check_statements(struct checks *checks, const struct grant_evidence 
 /* Returns the barrier of the grant's end, or NULL if the records do not contain it. */
 static const json_t *barrier_of(const struct grant_evidence *evidence)
 {
-    return json_object_get(evidence->barriers, audit_key_of((int64_t)evidence->barrier).text);
+    return json_object_get(evidence->barriers, audit_map_key_of((int64_t)evidence->barrier).text);
 }
 
 static bool has_outcome(const struct grant_evidence *evidence, const json_t *barrier, const char *outcome)

@@ -78,7 +78,7 @@ json_t *exposure_trail_all(const json_t *trail)
 
 bool exposure_trail_follow(json_t *trail, const json_t *exposure)
 {
-    const struct audit_key key = audit_key_of(audit_number(exposure, "id"));
+    const struct audit_map_key key = audit_map_key_of(audit_number(exposure, "id"));
     if (audit_equals(exposure, "kind", "EXPOSURE_CHECK_ONLY"))
         return false;
     if (json_object_get(exposure_trail_all(trail), key.text) == NULL)
@@ -97,7 +97,7 @@ static bool is_same_entry(const json_t *event, const json_t *other)
  * splits an exposure, however, the remainder is opened after the attestation. */
 const json_t *exposure_trail_add(json_t *trail, const json_t *event, bool is_relevant)
 {
-    const struct audit_key key = audit_key_of(audit_number(event, "exposure.id"));
+    const struct audit_map_key key = audit_map_key_of(audit_number(event, "exposure.id"));
     const json_t *exposure = audit_member(event, "exposure"), *opened = json_object_get(trail, "last_opened"),
                  *attested = json_object_get(trail, "last_attested");
     json_t *all = exposure_trail_all(trail);

@@ -279,7 +279,7 @@ static void handle_receipts(struct report *report, const json_t *event)
     size_t i;
     json_t *receipt;
     json_array_foreach (audit_member(event, "receipts"), i, receipt) {
-        const struct audit_key key = audit_key_of(audit_number(receipt, "barrier"));
+        const struct audit_map_key key = audit_map_key_of(audit_number(receipt, "barrier"));
         json_array_append_new(array_of(report->open_receipts, key.text),
                               json_integer(audit_number(receipt, "time_ms")));
         /* An exposure counts only while it is open. A point that only checks access has no recorded exposures. */
@@ -297,7 +297,7 @@ static void handle_receipts(struct report *report, const json_t *event)
 /* Marks a barrier as complete, unless its BARRIER_COMPLETED event has already been stored. */
 static void confirm_barrier(struct report *report, int64_t barrier)
 {
-    const struct audit_key key = audit_key_of(barrier);
+    const struct audit_map_key key = audit_map_key_of(barrier);
     if (json_object_get(report->confirmed, key.text) == NULL)
         json_object_set_new(report->confirmed, key.text, json_true());
 }
@@ -307,7 +307,7 @@ static void handle_barrier_completed(struct report *report, const json_t *event)
 {
     const json_t *barrier = audit_member(event, "barrier");
     int64_t began = audit_number(barrier, "time_ms");
-    const struct audit_key key = audit_key_of(audit_number(barrier, "id"));
+    const struct audit_map_key key = audit_map_key_of(audit_number(barrier, "id"));
     size_t i;
     json_t *time;
     json_t *exposures = audit_member(event, "exposures");
@@ -345,7 +345,7 @@ static void update_table(json_t *table, const char *name, json_t *value, bool ha
 static void handle_exposure(struct report *report, const json_t *event)
 {
     json_t *exposure = exposure_of_event(event);
-    update_table(report->exposures, audit_key_of(audit_number(exposure, "id")).text, exposure,
+    update_table(report->exposures, audit_map_key_of(audit_number(exposure, "id")).text, exposure,
                  audit_equals(event, "type", "EVENT_EXPOSURE_RESOLVED"));
     json_object_set_new(report->exposed_points, audit_text(exposure, "point"), json_true());
     if (exposure_is_attested(exposure)) {

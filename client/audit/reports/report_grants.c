@@ -227,7 +227,7 @@ static bool is_enforced(const struct judging *judging, const struct grant_histor
 {
     if (grant->state != LAPSE_STATE_REVOKED || grant->activated_ms == 0 || grant->has_no_points)
         return true;
-    return json_object_get(judging->report->confirmed, audit_key_of((int64_t)grant->barrier_id).text) != NULL;
+    return json_object_get(judging->report->confirmed, audit_map_key_of((int64_t)grant->barrier_id).text) != NULL;
 }
 
 static bool is_exposed(const struct report *report, const struct grant_history *grant)
@@ -241,9 +241,9 @@ static bool is_exposed(const struct report *report, const struct grant_history *
         if (exposure_concerns(exposure, &access))
             return true;
     /* The barrier also covers the grant's extensions and descendants. */
-    const json_t *matched = json_object_get(report->confirmed, audit_key_of((int64_t)grant->barrier_id).text);
+    const json_t *matched = json_object_get(report->confirmed, audit_map_key_of((int64_t)grant->barrier_id).text);
     json_array_foreach (matched, i, exposure)
-        if (json_object_get(report->exposures, audit_key_of(audit_number(exposure, "id")).text) != NULL)
+        if (json_object_get(report->exposures, audit_map_key_of(audit_number(exposure, "id")).text) != NULL)
             return true;
     return false;
 }

@@ -45,7 +45,8 @@ static void count_tested(struct report *report, const char *prober, const json_t
     char key[REPORT_PROBE_KEY];
     snprintf(key, sizeof key, "%s %s", prober, audit_text(target, "resource"));
     json_t *tested = report_row_of(report->tested, key);
-    json_object_set_new(tested, audit_key_of(time_ms / HOUR_MS).text, json_true());
+    /* Marks the hour of this report. */
+    json_object_set_new(tested, audit_map_key_of(time_ms / HOUR_MS).text, json_true());
     if (!report_in_period(report, time_ms))
         return;
     if (audit_number(tested, "first_ms") == 0)
@@ -87,7 +88,7 @@ bool report_is_probe_grant(const struct report *report, const struct grant_histo
     snprintf(key, sizeof key, "%s %s", grant->subject, grant->resource);
     const json_t *tested = json_object_get(report->tested, key);
     for (int64_t ms = -REPORT_PROBE_STALE_MS; ms <= REPORT_PROBE_STALE_MS && !is_tested; ms += HOUR_MS)
-        is_tested = json_object_get(tested, audit_key_of((grant->activated_ms + ms) / HOUR_MS).text) != NULL;
+        is_tested = json_object_get(tested, audit_map_key_of((grant->activated_ms + ms) / HOUR_MS).text) != NULL;
     return is_tested;
 }
 

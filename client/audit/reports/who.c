@@ -71,7 +71,7 @@ static int64_t barrier_id_of(const json_t *event)
 
 static json_t *barrier_of(const struct who *who, int64_t id)
 {
-    return json_object_get(who->barriers, audit_key_of(id).text);
+    return json_object_get(who->barriers, audit_map_key_of(id).text);
 }
 
 /* Stores the number of points that a barrier waits for, from the final event of a grant or a bulk revocation. */
@@ -95,7 +95,7 @@ static void handle_grant(struct who *who, const json_t *event)
     json_object_set(who->grants, id, (json_t *)(uintptr_t)event);
     const int64_t barrier = barrier_id_of(event);
     if (barrier != 0 && barrier_of(who, barrier) == NULL)
-        json_object_set_new(who->barriers, audit_key_of(barrier).text, json_pack("{s:{}}", "receipts"));
+        json_object_set_new(who->barriers, audit_map_key_of(barrier).text, json_pack("{s:{}}", "receipts"));
     store_point_count(who, event);
 }
 
