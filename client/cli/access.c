@@ -276,9 +276,8 @@ static uint32_t preview_use_limit(const struct cli_access *access)
     const struct lapse_preview_item item = {access->resource, access->actions[0]};
     const struct lapse_preview_args args = {.items = &item, .n_items = 1};
     struct lapse_preview preview;
-    struct lapse_error ignored;
     if (cli_given(cli, "policy") || cli_given(cli, "break-glass") ||
-        !lapse_is_ok(lapse_preview(cli->client, &args, cli->timeout_ms, &preview, &ignored)))
+        !lapse_is_ok(lapse_preview(cli->client, &args, cli->timeout_ms, &preview, NULL)))
         return 0;
     const struct lapse_access_preview *rule = preview.previews;
     const bool applies = preview.n_previews == 1 &&

@@ -213,8 +213,7 @@ static void note_end(void *arg, const struct lapse_audit_record *record)
 {
     struct cli_changes *changes = arg;
     struct lapse_event event;
-    struct lapse_error error;
-    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, &error)))
+    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL)))
         return;
     const bool of_roles = event.type == LAPSE_EVENT_ROLES_CHANGED;
     const struct slice name = slice_str(of_roles ? event.role_expiry.member : event.eligibility.name);

@@ -67,9 +67,7 @@ static lapse_result search_list(struct cli *cli, const struct cli_list *list, co
 
 static void add_record(void *search, const struct lapse_audit_record *record)
 {
-    struct lapse_error error;
-    bool is_newer;
-    json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), &is_newer, &error);
+    json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL);
     if (event != NULL)
         id_search_add(search, audit_text(event, "grant.id"));
     json_decref(event);

@@ -27,8 +27,7 @@ static void print_suggestion(struct cli *cli, const struct cli_list *list, const
 {
     const struct lapse_list_objects_args args = {.page_token = cli->page_token};
     struct search search = {{.typed = name}, list->id};
-    struct lapse_error error;
-    (void)cli_list_each(cli, list, &args, add_candidate, &search, &error)
+    (void)cli_list_each(cli, list, &args, add_candidate, &search, NULL)
         .code; /* If the call fails, there is no suggestion. */
     const char *nearest = suggest_name(&search.suggestion);
     if (nearest != NULL && search.suggestion.distance != 0)
@@ -86,8 +85,7 @@ static bool report_unknown(struct cli *cli, const char *begin, enum lapse_lock_k
 {
     const struct lapse_find_args args = {.kind = kind, .name = name};
     struct lapse_found found;
-    struct lapse_error error;
-    if (!lapse_is_ok(lapse_find(cli->client, &args, cli->timeout_ms, &found, &error)))
+    if (!lapse_is_ok(lapse_find(cli->client, &args, cli->timeout_ms, &found, NULL)))
         return false;
     const bool is_unknown = !found.known;
     if (is_unknown)

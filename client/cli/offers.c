@@ -206,9 +206,8 @@ void offers_warn_if_uncovered(struct cli *cli, const struct lapse_grant *grant)
     const struct lapse_find_offer_args args = {.grant_id = grant->id};
     const uint32_t timeout_ms = (uint32_t)min_i64(cli->timeout_ms, WARNING_TIMEOUT_MS);
     struct lapse_offer_found found;
-    struct lapse_error error;
     if (lapse_grant_state_is_terminal(grant->state) ||
-        !lapse_is_ok(lapse_find_offer(cli->client, &args, timeout_ms, &found, &error)))
+        !lapse_is_ok(lapse_find_offer(cli->client, &args, timeout_ms, &found, NULL)))
         return;
     if (found.uncovered) {
         fputs("lapse: warning: no enforcement point covers ", stderr);

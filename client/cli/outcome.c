@@ -120,9 +120,8 @@ static bool have_points_restarted(struct cli *cli, const struct lapse_barrier_vi
 {
     const struct lapse_list_points_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     struct successor_search search = {view, 0};
-    struct lapse_error error;
     return has_only_absent_points(view) &&
-           lapse_is_ok(cli_list_each(cli, &cli_points, &args, count_successors, &search, &error)) &&
+           lapse_is_ok(cli_list_each(cli, &cli_points, &args, count_successors, &search, NULL)) &&
            search.n >= view->n_exposures;
 }
 
@@ -153,10 +152,9 @@ static lapse_result refresh_view(struct cli_outcome *outcome, uint64_t id, uint3
 static void poll_until(struct cli_outcome *outcome, int64_t deadline_ms,
                        bool (*is_worth_waiting)(const struct lapse_barrier_view *view))
 {
-    struct lapse_error error;
     while (is_worth_waiting(&outcome->view) && clock_boot_ms() < deadline_ms) {
         (void)usleep(POLL_INTERVAL_MS * 1000);
-        if (refresh_view(outcome, outcome->view.barrier.id, outcome->cli->timeout_ms, &error).code == LAPSE_NOT_FOUND)
+        if (refresh_view(outcome, outcome->view.barrier.id, outcome->cli->timeout_ms, NULL).code == LAPSE_NOT_FOUND)
             return;
     }
 }
@@ -302,10 +300,9 @@ static enum lapse_code poll_progress(struct cli_outcome *outcome, uint64_t id)
     const struct lapse_barrier_view *view = &outcome->view;
     const struct lapse_barrier *barrier = &view->barrier;
     enum lapse_code code = LAPSE_DEADLINE_EXCEEDED;
-    struct lapse_error error;
     int64_t left_ms, n_printed = -1;
     while ((left_ms = outcome->deadline_ms - clock_boot_ms()) > 0) {
-        code = refresh_view(outcome, id, (uint32_t)left_ms, &error).code;
+        code = refresh_view(outcome, id, (uint32_t)left_ms, NULL).code;
         const int64_t n_receipts = count_confirmed(barrier) + barrier->lease_expired;
         /* The points of a bulk revocation are known only when its barrier has a revision. */
         if (barrier->revision != 0 && n_receipts != n_printed) {
@@ -372,11 +369,10 @@ lapse_result outcome_show_progress(struct cli_outcome *outcome, struct lapse_mut
 bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error, struct lapse_change *done)
 {
     const struct lapse_barrier_view *view = &outcome->view;
-    struct lapse_error query_error;
     if (error->code != LAPSE_ABORTED || !error_has_outcome(error))
         return false;
     outcome->failure = *error;
-    const lapse_result result = refresh_view(outcome, error->barrier_id, outcome->cli->timeout_ms, &query_error);
+    const lapse_result result = refresh_view(outcome, error->barrier_id, outcome->cli->timeout_ms, NULL);
     restore_last_call(outcome);
     if (!lapse_is_ok(result))
         return false;
@@ -387,12 +383,11 @@ bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error,
 
 void outcome_await(struct cli_outcome *outcome, struct lapse_barrier *barrier)
 {
-    struct lapse_error error;
     if (!outcome->is_required || barrier->id == 0 ||
         (barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->first_outcome == LAPSE_OUTCOME_ENFORCED))
         return;
     if (outcome->view.barrier.id == barrier->id ||
-        lapse_is_ok(refresh_view(outcome, barrier->id, outcome->cli->timeout_ms, &error))) {
+        lapse_is_ok(refresh_view(outcome, barrier->id, outcome->cli->timeout_ms, NULL))) {
         await_resolution(outcome);
         const char *grant_id = barrier->grant_id;
         *barrier = outcome->view.barrier;
@@ -421,14 +416,13 @@ static struct details fetch_details(const struct cli_outcome *outcome, const str
     struct lapse_get_barrier_args args = {.barrier = barrier->id, .with_remaining = outcome->lists_remaining};
     struct details details = {0};
     struct lapse_barrier_view view;
-    struct lapse_error error;
     if (barrier->id == 0 || (barrier->points == 0 && !outcome->lists_remaining))
         return details;
-    lapse_result result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, &error);
+    lapse_result result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, NULL);
     if (result.code == LAPSE_NOT_FOUND && outcome->grant_id != NULL) {
         args.barrier = 0;
         args.grant_id = outcome->grant_id;
-        result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, &error);
+        result = lapse_get_barrier(cli->client, &args, timeout_ms, &view, NULL);
     }
     if (outcome->lists_remaining)
         details.remaining = remaining_describe(lapse_is_ok(result) ? &view.remaining : NULL);

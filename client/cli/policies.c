@@ -61,11 +61,10 @@ static void collect_version(void *arg, const struct lapse_audit_record *record)
 {
     struct wanted_version *wanted = arg;
     struct lapse_event event;
-    struct lapse_error error;
-    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, &error)))
+    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL)))
         return;
     if (event.type == LAPSE_EVENT_POLICY_APPLIED && strcmp(event.policy.name, wanted->name) == 0 &&
-        !lapse_is_ok(policy_from_message(&event.policy, &wanted->policy, &error)))
+        !lapse_is_ok(policy_from_message(&event.policy, &wanted->policy, NULL)))
         wanted->policy = NULL;
     codec_release(&schema_event, &event);
 }

@@ -102,10 +102,9 @@ static bool get_barrier(const struct timeline *timeline, struct lapse_barrier_vi
     const struct lapse_get_barrier_args by_grant = {.grant_id = timeline->grant_id},
                                         by_id = {.barrier = evidence_barrier_id(timeline->evidence)};
     const struct audit_source *source = &timeline->source;
-    struct lapse_error error;
     return source->client != NULL && by_id.barrier != 0 &&
-           (lapse_is_ok(lapse_get_barrier(source->client, &by_id, source->timeout_ms, view, &error)) ||
-            lapse_is_ok(lapse_get_barrier(source->client, &by_grant, source->timeout_ms, view, &error)));
+           (lapse_is_ok(lapse_get_barrier(source->client, &by_id, source->timeout_ms, view, NULL)) ||
+            lapse_is_ok(lapse_get_barrier(source->client, &by_grant, source->timeout_ms, view, NULL)));
 }
 
 /* Returns whether points have just confirmed the termination of sessions whose ends are not recorded yet. */
@@ -115,14 +114,13 @@ static bool expects_session_ends(const struct timeline *timeline)
     const struct audit_source *source = &timeline->source;
     struct lapse_barrier_view view;
     struct lapse_exposure_list list;
-    struct lapse_error error;
     if (timeline->is_stale || timeline->evidence == NULL || !evidence_lacks_session_end(timeline->evidence) ||
         !get_barrier(timeline, &view))
         return false;
     const bool is_confirmed = view.barrier.outcome == LAPSE_OUTCOME_ENFORCED && view.barrier.enforced > 0;
     const int64_t until_ms = view.barrier.done_ms + REPORT_DELAY_MS;
     lapse_barrier_view_free(&view);
-    if (!is_confirmed || !lapse_is_ok(lapse_list_exposures(source->client, &args, source->timeout_ms, &list, &error)))
+    if (!is_confirmed || !lapse_is_ok(lapse_list_exposures(source->client, &args, source->timeout_ms, &list, NULL)))
         return false;
     const bool is_expected = list.n_exposures == 0 && list.time_ms <= until_ms;
     lapse_exposure_list_free(&list);

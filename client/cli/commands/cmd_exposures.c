@@ -71,10 +71,9 @@ static int require_grant(struct cli *cli, const char *id)
         lapse_grant_view_free(&view);
         return CLI_OK;
     }
-    struct lapse_error task_error;
     if (error.code != LAPSE_NOT_FOUND ||
         !lapse_is_ok(lapse_list_tasks(cli->client, &(struct lapse_list_objects_args){.prefix = id}, cli->timeout_ms,
-                                      &tasks, &task_error)))
+                                      &tasks, NULL)))
         return cli_fail(&error);
     const bool is_task = tasks.n_tasks > 0;
     lapse_task_list_free(&tasks);

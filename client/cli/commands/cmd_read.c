@@ -97,9 +97,8 @@ static void print_nearest_grant(struct cli *cli, const struct lapse_check_args *
     struct suggestion near = {.typed = requested->resource};
     const struct lapse_list_args args = {.filter = {.subject = requested->subject}, .page_size = LIMIT_PAGE};
     struct lapse_grant_list page;
-    struct lapse_error error;
     char text[SUGGEST_TEXT_SIZE];
-    if (requested->subject == NULL || !lapse_is_ok(lapse_list(cli->client, &args, cli->timeout_ms, &page, &error)))
+    if (requested->subject == NULL || !lapse_is_ok(lapse_list(cli->client, &args, cli->timeout_ms, &page, NULL)))
         return;
     for (size_t i = 0; i < page.n_grants; i++)
         suggest_offer(&near, page.grants[i].resource);
