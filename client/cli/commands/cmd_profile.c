@@ -73,33 +73,22 @@ static int add_and_save(struct cli *cli)
 
 /* --- use, remove -------------------------------------------------------------------------------------------------- */
 
-static int use_profile(struct cli *cli)
+static int use_or_remove_profile(struct cli *cli)
 {
+    const bool removes = cli->command == &command_profile_remove;
     struct profile *profile;
     struct lapse_error error;
-    lapse_result result = profiles_find(&cli->profiles, cli->operands[0], &profile, &error);
-    if (lapse_is_ok(result)) {
-        cli->profiles.in_use = profile->name;
-        result = profiles_save(&cli->profiles, &error);
-    }
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(profiles_find(&cli->profiles, cli->operands[0], &profile, &error)))
         return cli_fail(&error);
-    print_profile_in_use(&cli->profiles, cli->operands[0]);
-    return CLI_OK;
-}
-
-static int remove_one(struct cli *cli)
-{
-    struct profile *profile;
-    struct lapse_error error;
-    lapse_result result = profiles_find(&cli->profiles, cli->operands[0], &profile, &error);
-    if (lapse_is_ok(result)) {
+    if (removes)
         profiles_remove(&cli->profiles, profile);
-        result = profiles_save(&cli->profiles, &error);
-    }
-    if (!lapse_is_ok(result))
+    else
+        cli->profiles.in_use = profile->name;
+    if (!lapse_is_ok(profiles_save(&cli->profiles, &error)))
         return cli_fail(&error);
-    if (cli->profiles.in_use == NULL && cli->profiles.n > 0)
+    if (!removes)
+        print_profile_in_use(&cli->profiles, cli->operands[0]);
+    else if (cli->profiles.in_use == NULL && cli->profiles.n > 0)
         fprintf(stderr, "No profile is in use now. To use one: lapse profile use %s\n", cli->profiles.items[0].name);
     return CLI_OK;
 }
@@ -144,8 +133,7 @@ static int cmd_profile(struct cli *cli)
     int code = !lapse_is_ok(result)                   ? cli_fail(&error)
                : lists                                ? list_profiles(cli)
                : cli->command == &command_profile_add ? add_and_save(cli)
-               : cli->command == &command_profile_use ? use_profile(cli)
-                                                      : remove_one(cli);
+                                                      : use_or_remove_profile(cli);
     profiles_close(&cli->profiles);
     return code;
 }
