@@ -40,24 +40,15 @@ static void outcome_print(struct cli *cli, const struct testing *testing, const 
     output_escaped(cli->out, "%s: %s\n", (const char *)test->name.data, outcome->verdict);
 }
 
-static bool *rule_of(const struct testing *testing, bool *const *reached, const struct policy_outcome *outcome)
-{
-    uint32_t i = 0;
-    while (testing->policies[i] != outcome->decision.policy)
-        i++;
-    return &reached[i][outcome->decision.rule - outcome->decision.policy->rules];
-}
-
 static void tests_run(struct cli *cli, struct testing *testing)
 {
-    bool reached_rules[CLI_OPERANDS_MAX][LIMIT_RULES_PER_POLICY] = {{false}}, *reached[CLI_OPERANDS_MAX];
-    for (uint32_t i = 0; i < CLI_OPERANDS_MAX; i++)
-        reached[i] = reached_rules[i];
+    bool reached[CLI_OPERANDS_MAX][LIMIT_RULES_PER_POLICY] = {{false}};
     for (uint32_t i = 0; i < testing->tests.n; i++) {
         struct policy_outcome outcome;
         policy_test_run(&testing->tests.tests[i], testing->policies, testing->files.n, &outcome);
-        if (outcome.got != POLICY_DENY)
-            *rule_of(testing, reached, &outcome) = true;
+        for (uint32_t k = 0; k < testing->files.n && outcome.got != POLICY_DENY; k++)
+            if (testing->policies[k] == outcome.decision.policy)
+                reached[k][outcome.decision.rule - outcome.decision.policy->rules] = true;
         outcome_print(cli, testing, &testing->tests.tests[i], &outcome);
         testing->passed += outcome.as_expected;
         testing->failed += !outcome.as_expected;
