@@ -36,10 +36,7 @@ static struct slice split_host(struct slice host, struct slice *rest)
 
 static bool is_port(struct slice text)
 {
-    bool ok = text.len == 0 || text.data[0] == ':';
-    for (size_t i = 1; i < text.len && ok; i++)
-        ok = text.data[i] >= '0' && text.data[i] <= '9';
-    return ok;
+    return text.len == 0 || (text.data[0] == ':' && slice_has_only(slice_skip(text, 1), "0123456789"));
 }
 
 /* Accepts exactly one host in canonical form. Other software may read "a.example:80,b.example" or "a.example." as a

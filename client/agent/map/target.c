@@ -23,14 +23,6 @@ static const struct lookalike {
     {"\u20A9", "/"},
 };
 
-struct slice agent_next_part(struct slice *text, char separator)
-{
-    const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, separator, text->len);
-    const struct slice part = end == NULL ? *text : slice_of(text->data, (size_t)(end - text->data));
-    *text = end == NULL ? slice_of(NULL, 0) : slice_of(end + 1, text->len - part.len - 1);
-    return part;
-}
-
 bool agent_percent_decode(struct slice text, bool form, char *out, size_t size, size_t *len)
 {
     size_t n = 0;
@@ -141,7 +133,7 @@ static bool has_second_escape(struct slice path)
 static const char *find_ambiguous_segment(struct slice path)
 {
     while (path.len > 0) {
-        const struct slice segment = agent_next_part(&path, '/');
+        const struct slice segment = slice_cut(&path, '/');
         if (segment.len == 0)
             return "the path has an empty segment";
         if (segment.data[0] == ' ' || segment.data[segment.len - 1] == ' ')
@@ -187,7 +179,7 @@ const char *agent_target_parse(struct slice target, struct agent_target *out)
     if (target.data[0] != '/')
         return "the request URI does not begin with a slash";
     out->query = slice_of(target.data + 1, target.len - 1);
-    const char *fault = parse_path(agent_next_part(&out->query, '?'), out);
+    const char *fault = parse_path(slice_cut(&out->query, '?'), out);
     if (fault != NULL)
         return fault;
     if (out->path_len > 0 && out->path[out->path_len - 1] == '/')
@@ -200,7 +192,7 @@ struct slice agent_target_segment(const struct agent_target *target, uint32_t n)
 {
     struct slice rest = slice_of(target->path, target->path_len);
     while (rest.len > 0) {
-        const struct slice segment = agent_next_part(&rest, '/');
+        const struct slice segment = slice_cut(&rest, '/');
         if (--n == 0)
             return segment;
     }
@@ -256,8 +248,8 @@ enum agent_query_found agent_target_query(const struct agent_target *target, str
     if (query.len > 0 && memchr(query.data, ';', query.len) != NULL)
         return AGENT_QUERY_AMBIGUOUS;
     while (query.len > 0) {
-        struct slice value = agent_next_part(&query, '&');
-        const struct slice key = agent_next_part(&value, '=');
+        struct slice value = slice_cut(&query, '&');
+        const struct slice key = slice_cut(&value, '=');
         n_alike += name_resembles(key, name);
         if (!name_equals(key, name))
             continue;

@@ -35,8 +35,6 @@ enum agent_query_found { AGENT_QUERY_NONE, AGENT_QUERY_ONE, AGENT_QUERY_AMBIGUOU
 enum agent_query_found agent_target_query(const struct agent_target *target, struct slice name, char *out, size_t size,
                                           size_t *len);
 
-/* Returns the bytes before the first `separator`, or all bytes. Removes them and the separator from `*text`. */
-struct slice agent_next_part(struct slice *text, char separator);
 /* Decodes %XX, and with `form` also plus signs to spaces. Returns false if `text` is malformed or the result exceeds
  * `size`. */
 bool agent_percent_decode(struct slice text, bool form, char *out, size_t size, size_t *len);
