@@ -11,17 +11,16 @@
 #define FORWARDED_FOR "X-Forwarded-For"
 
 /* Parses the first entry of a comma-separated list, and advances `*list` to the next entry. */
-static bool parse_next_proxy(const char **list, struct network *proxy)
+static bool parse_next_proxy(struct slice *list, struct network *proxy)
 {
-    const struct slice entry = slice_of(*list, strcspn(*list, ","));
-    *list += entry.len + ((*list)[entry.len] == ',');
+    const struct slice entry = slice_cut(list, ',');
     return network_parse(entry, proxy) || address_parse(entry, proxy);
 }
 
 lapse_result browser_address_validate_proxies(const char *proxies, struct lapse_error *error)
 {
     struct network proxy;
-    for (const char *rest = proxies; rest != NULL && *rest != '\0';)
+    for (struct slice rest = slice_str(proxies); rest.len > 0;)
         if (!parse_next_proxy(&rest, &proxy))
             return lapse_fail(
                 error, LAPSE_INVALID_ARGUMENT,
@@ -36,7 +35,7 @@ static bool is_listed(const char *proxies, const char *peer)
     struct network proxy, address;
     if (!address_parse(slice_str(peer), &address))
         return false;
-    for (const char *rest = proxies; rest != NULL && *rest != '\0';)
+    for (struct slice rest = slice_str(proxies); rest.len > 0;)
         if (parse_next_proxy(&rest, &proxy) && network_contains(&proxy, &address))
             return true;
     return false;
