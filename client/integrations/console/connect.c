@@ -50,10 +50,7 @@ static void send_error(struct connect *connect, struct lapse_error error)
 
 static void send_response(struct connect *connect)
 {
-    char *text = json_dumps(connect->response, JSON_COMPACT);
-    CHECK(text != NULL);
-    exchange_respond(connect->exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
-    free(text);
+    exchange_respond_json(connect->exchange, connect->response);
     exchange_resume(connect->exchange);
 }
 

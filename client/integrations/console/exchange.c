@@ -1,5 +1,7 @@
 #include "client/integrations/console/exchange.h"
 
+#include <stdlib.h>
+
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/integrations/console/limits.h"
@@ -50,6 +52,14 @@ void exchange_respond(struct console_exchange *exchange, unsigned status, const 
         MHD_create_response_from_buffer(body.len, (void *)(uintptr_t)body.data, MHD_RESPMEM_MUST_COPY));
     exchange_add_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE, type);
     exchange_add_header(exchange, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+}
+
+void exchange_respond_json(struct console_exchange *exchange, const json_t *body)
+{
+    char *text = json_dumps(body, JSON_COMPACT);
+    CHECK(text != NULL);
+    exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
+    free(text);
 }
 
 void exchange_refuse(struct console_exchange *exchange, unsigned status, enum lapse_code code, const char *message)

@@ -7,6 +7,7 @@
 #ifndef LAPSE_CLIENT_INTEGRATIONS_CONSOLE_EXCHANGE_H
 #define LAPSE_CLIENT_INTEGRATIONS_CONSOLE_EXCHANGE_H
 
+#include <jansson.h>
 #include <microhttpd.h>
 
 #include "base/bytes.h"
@@ -52,6 +53,8 @@ void exchange_resume(struct console_exchange *exchange);
 /* Responds with a copy of `body`. `type` is EXCHANGE_JSON or EXCHANGE_HTML. Responds with RESOURCE_EXHAUSTED instead
  * if a large body exceeds the user's share of memory. */
 void exchange_respond(struct console_exchange *exchange, unsigned status, const char *type, struct slice body);
+/* Like exchange_respond, with status 200 and a JSON value. */
+void exchange_respond_json(struct console_exchange *exchange, const json_t *body);
 /* Responds with an error in the API's format, and the matching HTTP status (proto/api/json_call.h). */
 void exchange_fail(struct console_exchange *exchange, enum lapse_code code, const char *message);
 /* Like exchange_fail, with an explicit HTTP status. */

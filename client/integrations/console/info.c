@@ -54,10 +54,7 @@ static void send_info(struct info *info, const struct lapse_error *error)
     struct console_exchange *exchange = info->exchange;
     if (error->code != LAPSE_OK)
         set_problem(info, *error);
-    char *text = json_dumps(info->json, JSON_COMPACT);
-    CHECK(text != NULL);
-    exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
-    free(text);
+    exchange_respond_json(exchange, info->json);
     exchange_resume(exchange);
 }
 

@@ -54,11 +54,8 @@ static void on_logged_out(void *arg, const struct lapse_change *done, const stru
                  LOG_STR("error", error->code == LAPSE_OK ? "a session may still be open" : error->message));
     if (logout->exchange != NULL) {
         json_t *body = json_pack("{s:s*}", "warning", warning);
-        char *text = json_dumps(body, JSON_COMPACT);
-        CHECK(text != NULL);
-        exchange_respond(logout->exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
+        exchange_respond_json(logout->exchange, body);
         exchange_resume(logout->exchange);
-        free(text);
         json_decref(body);
     }
     atomic_store(&logout->session->logout, should_retry(error->code) ? LOGOUT_DUE : LOGOUT_DONE);

@@ -50,11 +50,9 @@ static void finish_login_step(struct session_task *task, json_t *body, const str
     struct console_session *session = task->session;
     struct console_exchange *exchange = task->exchange;
     if (body != NULL) {
-        char *text = json_dumps(body, JSON_COMPACT);
-        exchange_respond(exchange, MHD_HTTP_OK, EXCHANGE_JSON, slice_str(text));
+        exchange_respond_json(exchange, body);
         if (session->user != NULL || session_cookie(exchange) == NULL)
             set_cookie(exchange, session->id);
-        free(text);
         json_decref(body);
     } else {
         exchange_fail(exchange, error->code, error->message);
