@@ -19,10 +19,6 @@
 #define REQUEST "/lapse.v1.Grants/Request"
 #define SET_TOKEN "/lapse.v1.Grants/SetToken"
 
-struct calls {
-    struct methods methods;
-};
-
 /* One API call. Either an HTTP request (exchange) waits for its response, or an event stream (feed) receives its
  * messages. */
 struct call {
@@ -213,7 +209,7 @@ static void serve_method(struct console_exchange *exchange, const struct console
 
 void calls_serve(struct console_exchange *exchange)
 {
-    const struct console_method *method = methods_find(&exchange->console->calls->methods, exchange->path);
+    const struct console_method *method = methods_find(&exchange->console->methods, exchange->path);
     if (method == NULL)
         exchange_refuse(exchange, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED, "there is no such method");
     else if (method->schema->client_streams)
@@ -224,20 +220,4 @@ void calls_serve(struct console_exchange *exchange)
                         "this method requires a POST request");
     else
         serve_method(exchange, method);
-}
-
-/* --- Lifecycle ---------------------------------------------------------------------------------------------------- */
-
-struct calls *calls_new(void)
-{
-    struct calls *calls = mem_calloc(1, sizeof *calls);
-    STAILQ_INIT(&calls->methods);
-    return calls;
-}
-
-void calls_free(struct calls *calls)
-{
-    if (calls != NULL)
-        methods_free(&calls->methods);
-    free(calls);
 }

@@ -6,11 +6,6 @@
 #include "client/integrations/console/exchange.h"
 #include "client/rpc.h"
 
-struct calls;
-
-struct calls *calls_new(void);
-/* Frees `calls`, after user_client_end has run for every user. Accepts NULL. */
-void calls_free(struct calls *calls);
 /* The callback for lapse_client_set_call_observer. Set it on every client that makes calls. */
 void calls_on_end(void *arg, const struct lapse_call_info *end);
 /* Serves a complete request of an authenticated user. */

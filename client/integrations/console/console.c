@@ -184,7 +184,6 @@ static lapse_result start_console(struct console *console, int fd, struct lapse_
         (void)close(fd);
         return result;
     }
-    console->calls = calls_new();
     console->documents = documents_new(console->options->lapse_path);
     return console_http_start(console, fd, &console->http, error);
 }
@@ -219,7 +218,7 @@ static void stop_console(struct console *console)
     user_client_end(console->user);
     console_http_stop(console->http);
     user_client_unref(console->user);
-    calls_free(console->calls);
+    methods_free(&console->methods);
     feeds_destroy(&console->feeds);
     entry_close(console->entry);
     CHECK(pthread_mutex_destroy(&console->shares.lock) == 0);
@@ -248,6 +247,7 @@ lapse_result console_run(const struct console_options *options, struct lapse_err
     revocations_set_observer(revocations_log);
     log_queue_start();
     feeds_init(&console.feeds);
+    STAILQ_INIT(&console.methods);
     start_main_loop(&main_loop, &console);
     result = start_console(&console, fd, error);
     if (lapse_is_ok(result))

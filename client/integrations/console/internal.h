@@ -7,6 +7,7 @@
 #include "client/integrations/console/documents.h"
 #include "client/integrations/console/entry.h"
 #include "client/integrations/console/http.h"
+#include "client/integrations/console/methods.h"
 #include "client/integrations/console/user_client.h"
 
 #define CONSOLE_HOST_SIZE 256
@@ -16,7 +17,7 @@ struct console {
     /* The console's address as in the browser's Host header: "127.0.0.1:7405" or "console.example.org". */
     char host[CONSOLE_HOST_SIZE];
     struct feeds feeds;
-    struct calls *calls;
+    struct methods methods;
     struct documents *documents;
     struct console_http *http;
     /* The next members are for a local console. */
