@@ -169,7 +169,7 @@ static void dispatch_call(struct console_exchange *exchange, const struct consol
     }
     const struct call_message message = {{bytes->data, bytes->len}, request_id};
     if (strcmp(method->call.path, WATCH) == 0)
-        watches_respond(exchange->user->watches, &stream, buf_slice(bytes), exchange);
+        watches_respond(&stream, buf_slice(bytes), exchange);
     else if (streams)
         begin_stream(exchange, method, &stream, &message);
     else

@@ -162,7 +162,7 @@ static lapse_result start_local_console(struct console *console, struct lapse_er
     if (!lapse_is_ok(result))
         return result;
     entry_link(console->entry, console->link);
-    return user_client_new(&options->credentials, &console->feeds, &console->user, error);
+    return user_client_new(&options->credentials, &console->user, error);
 }
 
 /* --- Startup and shutdown ----------------------------------------------------------------------------------------- */

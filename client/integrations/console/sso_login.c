@@ -144,7 +144,7 @@ static lapse_result complete_login(const struct session_task *task, struct user_
         .ca_file = login_file(session->directory, "authorities.pem", ca_file),
         .membership_file = login_file(session->directory, LOGIN_MEMBERS_FILE, members),
         .kind = CONSOLE_SESSION};
-    return user_client_new(&credentials, &task->exchange->console->feeds, user, error);
+    return user_client_new(&credentials, user, error);
 }
 
 static void run_enter(struct worker_job *job)

@@ -20,8 +20,8 @@ static void free_string(const char *text)
     free((void *)(uintptr_t)text);
 }
 
-lapse_result user_client_new(const struct console_credentials *credentials, struct feeds *feeds,
-                             struct user_client **out, struct lapse_error *error)
+lapse_result user_client_new(const struct console_credentials *credentials, struct user_client **out,
+                             struct lapse_error *error)
 {
     const struct lapse_client_options options = {.endpoints = credentials->endpoints,
                                                  .certificate = credentials->certificate,
@@ -32,6 +32,7 @@ lapse_result user_client_new(const struct console_credentials *credentials, stru
     struct user_client *user = mem_calloc(1, sizeof *user);
     CHECK(pthread_mutex_init(&user->ending, NULL) == 0);
     user->refs = 1;
+    TAILQ_INIT(&user->watches);
     user->credentials = *credentials;
     user->credentials.endpoints = copy_string(credentials->endpoints);
     user->credentials.certificate = copy_string(credentials->certificate);
@@ -46,7 +47,6 @@ lapse_result user_client_new(const struct console_credentials *credentials, stru
     }
     lapse_client_set_call_observer(user->client, calls_on_end, NULL);
     user->nodes = nodes_new(&user->credentials);
-    user->watches = watches_new(user, feeds);
     *out = user;
     return result;
 }
@@ -61,7 +61,7 @@ void user_client_unref(struct user_client *user)
 {
     if (user != NULL && atomic_fetch_sub(&user->refs, 1) == 1) {
         CHECK(pthread_mutex_destroy(&user->ending) == 0);
-        watches_free(user->watches);
+        CHECK(TAILQ_EMPTY(&user->watches));
         free_string(user->credentials.endpoints);
         free_string(user->credentials.certificate);
         free_string(user->credentials.key);

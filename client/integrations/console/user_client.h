@@ -14,14 +14,14 @@ struct user_client {
     struct console_credentials credentials; /* The user's credentials. This struct owns copies of their strings. */
     struct lapse_client *client;
     struct nodes *nodes;
-    struct watches *watches;
-    pthread_mutex_t ending; /* Held while the client is freed, because liblapse allows no concurrent call. */
+    TAILQ_HEAD(, watch) watches; /* All watches of this user. Only the HTTP server's thread uses the list. */
+    pthread_mutex_t ending;      /* Held while the client is freed, because liblapse allows no concurrent call. */
     _Atomic uint32_t refs;
 };
 
 /* Creates a user with one reference, and reads the certificate files. */
-lapse_result user_client_new(const struct console_credentials *credentials, struct feeds *feeds,
-                             struct user_client **user, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result user_client_new(const struct console_credentials *credentials, struct user_client **user,
+                             struct lapse_error *error) LAPSE_MUST_USE;
 struct user_client *user_client_ref(struct user_client *user);
 /* Accepts NULL. */
 void user_client_unref(struct user_client *user);

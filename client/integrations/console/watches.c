@@ -10,13 +10,13 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/integrations/console/user_client.h"
+#include "client/integrations/console/internal.h"
 #include "client/lib/api.h"
 
 struct watch {
     TAILQ_ENTRY(watch) entry;
-    struct watches *watches;
-    struct buf options; /* The WatchRequest without its position. Tabs with equal requests can share a watch. */
+    struct user_client *user; /* Holds a reference. */
+    struct buf options;       /* The WatchRequest without its position. Tabs with equal requests can share a watch. */
     struct lapse_watch *watch;
     struct feed *feed;
     struct feed_position position; /* The start position. Epoch 0 means the current revision or a snapshot. */
@@ -24,12 +24,6 @@ struct watch {
     struct json_stream stream;
     bool created; /* The stream's first message has been sent. */
     bool lost;    /* The connection to the cluster is lost. */
-};
-
-struct watches {
-    struct user_client *user;
-    struct feeds *feeds;
-    TAILQ_HEAD(, watch) all; /* All watches of this user. Only the HTTP server's thread uses the list. */
 };
 
 /* --- Callbacks of liblapse ---------------------------------------------------------------------------------------- */
@@ -132,14 +126,14 @@ static const struct lapse_watch_callbacks callbacks = {
 static void watch_stop(void *arg)
 {
     struct watch *watch = arg;
-    TAILQ_REMOVE(&watch->watches->all, watch, entry);
-    user_client_stop_watch(watch->watches->user, watch->watch);
+    TAILQ_REMOVE(&watch->user->watches, watch, entry);
+    user_client_stop_watch(watch->user, watch->watch);
 }
 
 static void watch_free(void *arg)
 {
     struct watch *watch = arg;
-    struct user_client *user = watch->watches->user;
+    struct user_client *user = watch->user;
     buf_free(&watch->options);
     free(watch);
     user_client_unref(user);
@@ -158,31 +152,30 @@ static struct buf encode_scope(const struct lapse_watch_options *options)
     return text;
 }
 
-static struct watch *find_watch(struct watches *watches, struct slice options, struct feed_position position)
+static struct watch *find_watch(struct user_client *user, struct slice options, struct feed_position position)
 {
     struct watch *watch;
-    TAILQ_FOREACH (watch, &watches->all, entry)
+    TAILQ_FOREACH (watch, &user->watches, entry)
         if (slice_equal(buf_slice(&watch->options), options) && feed_reaches(watch->feed, position))
             return watch;
     return NULL;
 }
 
-static void start_watch(struct watches *watches, const struct json_stream *stream,
-                        const struct lapse_watch_options *options, struct console_exchange *exchange)
+static void start_watch(const struct json_stream *stream, const struct lapse_watch_options *options,
+                        struct console_exchange *exchange)
 {
     static const struct feed_source source = {watch_stop, watch_free};
     struct watch *watch = mem_calloc(1, sizeof *watch);
     struct lapse_error error;
-    (void)user_client_ref(watches->user);
-    watch->watches = watches;
+    watch->user = user_client_ref(exchange->user);
     watch->position = (struct feed_position){options->epoch, options->revision};
     watch->stream = *stream;
     watch->options = encode_scope(options);
-    watch->feed = feed_new(watches->feeds, &source, watch, exchange);
-    TAILQ_INSERT_TAIL(&watches->all, watch, entry);
+    watch->feed = feed_new(&exchange->console->feeds, &source, watch, exchange);
+    TAILQ_INSERT_TAIL(&watch->user->watches, watch, entry);
     if (options->snapshot)
         feed_break(watch->feed);
-    if (!lapse_is_ok(lapse_watch_start(watches->user->client, options, &callbacks, watch, &watch->watch, &error)))
+    if (!lapse_is_ok(lapse_watch_start(watch->user->client, options, &callbacks, watch, &watch->watch, &error)))
         feed_end(watch->feed, &error);
 }
 
@@ -206,8 +199,7 @@ static void join_watch(struct watch *watch, struct json_stream *stream, struct f
     buf_free(&preamble);
 }
 
-void watches_respond(struct watches *watches, struct json_stream *stream, struct slice message,
-                     struct console_exchange *exchange)
+void watches_respond(struct json_stream *stream, struct slice message, struct console_exchange *exchange)
 {
     struct lapse_watch_options options;
     struct lapse_error error;
@@ -217,26 +209,11 @@ void watches_respond(struct watches *watches, struct json_stream *stream, struct
     }
     const struct feed_position position = {options.epoch, options.revision};
     struct buf described = encode_scope(&options);
-    struct watch *shared = options.snapshot ? NULL : find_watch(watches, buf_slice(&described), position);
+    struct watch *shared = options.snapshot ? NULL : find_watch(exchange->user, buf_slice(&described), position);
     if (shared != NULL)
         join_watch(shared, stream, position, exchange);
     else
-        start_watch(watches, stream, &options, exchange);
+        start_watch(stream, &options, exchange);
     buf_free(&described);
     codec_release(&schema_watch_options, &options);
-}
-
-struct watches *watches_new(struct user_client *user, struct feeds *feeds)
-{
-    struct watches *watches = mem_calloc(1, sizeof *watches);
-    watches->user = user;
-    watches->feeds = feeds;
-    TAILQ_INIT(&watches->all);
-    return watches;
-}
-
-void watches_free(struct watches *watches)
-{
-    CHECK(watches == NULL || TAILQ_EMPTY(&watches->all));
-    free(watches);
 }

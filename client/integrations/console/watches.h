@@ -5,15 +5,7 @@
 
 #include "client/integrations/console/feed.h"
 
-struct user_client;
-struct watches;
-
-/* Creates the set of watches of `user`, which must outlive them. */
-struct watches *watches_new(struct user_client *user, struct feeds *feeds);
-/* Accepts NULL. */
-void watches_free(struct watches *watches);
 /* Responds with an event stream. `message` is the encoded WatchRequest of `stream`. */
-void watches_respond(struct watches *watches, struct json_stream *stream, struct slice message,
-                     struct console_exchange *exchange);
+void watches_respond(struct json_stream *stream, struct slice message, struct console_exchange *exchange);
 
 #endif
