@@ -53,10 +53,12 @@ static void print_unknown(const char *begin, enum lapse_lock_kind kind, const st
     size_t len = strlen(found->name);
     bool pattern = len > 0 && found->name[len - 1] == '*';
     output_escaped(stderr, "%s%s %s %s yet", begin, kind_names[kind], pattern ? "matches" : "is named", found->name);
-    for (size_t i = 0; i < found->n_suggestions; i++) {
-        fputs(i == 0 ? "; did you mean " : i + 1 == found->n_suggestions ? " or " : ", ", stderr);
-        output_text(stderr, found->suggestions[i]);
-    }
+    for (size_t i = 0; i < found->n_suggestions; i++)
+        output_escaped(stderr, "%s%s",
+                       i == 0                          ? "; did you mean "
+                       : i + 1 == found->n_suggestions ? " or "
+                                                       : ", ",
+                       found->suggestions[i]);
     fputs(found->n_suggestions > 0 ? "?\n" : "\n", stderr);
 }
 

@@ -209,11 +209,11 @@ void offers_warn_if_uncovered(struct cli *cli, const struct lapse_grant *grant)
     if (lapse_grant_state_is_terminal(grant->state) ||
         !lapse_is_ok(lapse_find_offer(cli->client, &args, timeout_ms, &found, NULL)))
         return;
-    if (found.uncovered) {
-        fputs("lapse: warning: no enforcement point covers ", stderr);
-        output_text(stderr, grant->resource);
-        fputs(", so the grant might have no effect. Check the spelling of the resource.\n", stderr);
-    }
+    if (found.uncovered)
+        output_escaped(stderr,
+                       "lapse: warning: no enforcement point covers %s, so the grant might have no effect. Check the "
+                       "spelling of the resource.\n",
+                       grant->resource);
     lapse_offer_found_free(&found);
 }
 

@@ -124,9 +124,9 @@ static void print_object(FILE *out, const struct lapse_event *event)
     } else if (event->exposure.id != 0) {
         print_exposure(out, event);
     } else if (event->bulk_revocation.id != 0) {
-        fprintf(out, "revocation %" PRIu64 ", %" PRIu64 " grant%s ended  ", event->bulk_revocation.id,
-                event->bulk_revocation.grants, event->bulk_revocation.grants == 1 ? "" : "s");
-        output_text(out, event->bulk_revocation.reason);
+        output_escaped(out, "revocation %" PRIu64 ", %" PRIu64 " grant%s ended  %s", event->bulk_revocation.id,
+                       event->bulk_revocation.grants, event->bulk_revocation.grants == 1 ? "" : "s",
+                       event->bulk_revocation.reason);
     } else {
         print_named(out, event);
     }

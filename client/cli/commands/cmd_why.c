@@ -319,9 +319,10 @@ static void print_now(struct history *history, const struct lapse_explanation *r
         return;
     }
     if (output_awaits_login(&response->grant) && strcmp(response->verdict, "NOT_ACTIVE") == 0) {
-        fprintf(cli->out, "Now: denied. Grant %s is approved, and starts when ", response->grant.id);
-        output_text(cli->out, response->subject);
-        fputs(" logs in for the first time (lapse login).\n", cli->out);
+        output_escaped(
+            cli->out,
+            "Now: denied. Grant %s is approved, and starts when %s logs in for the first time (lapse login).\n",
+            response->grant.id, response->subject);
         return;
     }
     fputs("Now: denied, ", cli->out);
