@@ -63,9 +63,6 @@ static lapse_result parse_flag(const struct yaml_tree *tree, const struct yaml_a
                                struct lapse_error *error)
 {
     char text[DISPLAYED_MAX + 1];
-    lapse_result result = text_check(tree, at, error);
-    if (!lapse_is_ok(result))
-        return result;
     if (!at->plain || (!is_word(at, "true") && !is_word(at, "false")))
         return yaml_fail(tree, at, error, "\"%s\" is neither true nor false", format_for_message(at->text, text));
     *value = is_word(at, "true");
@@ -77,9 +74,6 @@ static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml
 {
     char text[DISPLAYED_MAX + 1];
     uint64_t number = 0;
-    lapse_result result = text_check(tree, at, error);
-    if (!lapse_is_ok(result))
-        return result;
     bool valid = at->plain && at->text.len <= 10 && (at->text.len == 1 || at->text.data[0] != '0');
     for (size_t i = 0; i < at->text.len && valid; i++) {
         valid = at->text.data[i] >= '0' && at->text.data[i] <= '9';
@@ -96,9 +90,6 @@ static lapse_result parse_duration(const struct yaml_tree *tree, const struct ya
                                    struct lapse_error *error)
 {
     char text[DISPLAYED_MAX + 1];
-    lapse_result result = text_check(tree, at, error);
-    if (!lapse_is_ok(result))
-        return result;
     if (!time_parse_duration(scalar_cstr(at), value))
         return yaml_fail(tree, at, error, "\"%s\" is not a duration like 30s, 15m, 8h or 1h30m",
                          format_for_message(at->text, text));
@@ -187,12 +178,14 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
 {
     void *value = (char *)object + key->offset;
     int choice_index = 0;
-    lapse_result result = lapse_ok();
+    const bool is_scalar =
+        key->type == YAML_STRING || key->type == YAML_FLAG || key->type == YAML_NUMBER || key->type == YAML_DURATION;
+    lapse_result result = is_scalar ? text_check(tree, at, error) : lapse_ok();
+    if (!lapse_is_ok(result))
+        return result;
     switch (key->type) {
     case YAML_STRING:
-        result = text_check(tree, at, error);
-        if (lapse_is_ok(result))
-            *(struct slice *)value = at->text;
+        *(struct slice *)value = at->text;
         return result;
     case YAML_FLAG:
         return parse_flag(tree, at, value, error);
