@@ -197,7 +197,6 @@ void session_on_warn(void *point, struct lapse_guard_session *access, const stru
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
     (void)snprintf(session->notifications.warning, sizeof session->notifications.warning,
                    "your access expires at %s (grant %s)", end, ending->grant);
-    session->notifications.warned = true;
     session_notify_and_unlock(session);
 }
 
@@ -220,14 +219,11 @@ static void on_notified(struct async_notify *notify)
             return;
         if (notifications.grant[0] != '\0')
             (void)snprintf(session->grant, sizeof session->grant, "%s", notifications.grant);
-        if (notifications.warned) {
+        if (notifications.warning[0] != '\0' && session->state == SESSION_OPEN && !session->halfway) {
             char hint[120];
-            if (session->state == SESSION_OPEN && !session->halfway) {
-                (void)snprintf(hint, sizeof hint,
-                               "To request more time, run: lapse extend %s --duration 1h --reason WHY", session->grant);
-                session_send_report(session,
-                                    &(struct pg_error_report){"WARNING", "01000", notifications.warning, hint});
-            }
+            (void)snprintf(hint, sizeof hint, "To request more time, run: lapse extend %s --duration 1h --reason WHY",
+                           session->grant);
+            session_send_report(session, &(struct pg_error_report){"WARNING", "01000", notifications.warning, hint});
         }
         if (notifications.must_end) {
             session->revision = notifications.revision;

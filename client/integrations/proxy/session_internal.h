@@ -25,7 +25,7 @@
 
 /* Notifications from other threads, protected by the lock of struct session_host. */
 struct session_notifications {
-    bool logged_in, must_end, warned;
+    bool logged_in, must_end;
     char grant[GRANT_ID_TEXT_SIZE]; /* The grant under which the session now continues, or "" if unchanged. */
     char reason[128], warning[200];
     uint64_t revision; /* The revision at which the session's grant reached a final state. */
