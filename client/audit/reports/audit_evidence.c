@@ -147,23 +147,21 @@ static void add_approval_entry(struct grant_evidence *evidence, const struct lap
 {
     const json_t *approvals = audit_member(event, "grant.approvals");
     size_t n = json_array_size(approvals);
+    const char *comment = "";
     char title[512];
     if (json_is_true(audit_member(event, "grant.automatic"))) {
         snprintf(title, sizeof title, "Approved by rule %s of policy %s, without an approver",
                  audit_text(event, "grant.rule"), audit_text(event, "grant.policy"));
-        add_entry(evidence, record, event, "decision", title, "");
-        return;
-    }
-    if (*audit_text(event, "actor") == '\0') {
+    } else if (*audit_text(event, "actor") == '\0') {
         snprintf(title, sizeof title,
                  "%s logged in for the first time, and the rules allow the request for that user's groups",
                  audit_text(event, "grant.subject"));
-        add_entry(evidence, record, event, "decision", title, "");
-        return;
+    } else {
+        const json_t *last = json_array_get(approvals, n == 0 ? 0 : n - 1);
+        snprintf(title, sizeof title, "Approved by %s (approval %zu)", audit_text(last, "approver"), n);
+        comment = audit_text(last, "comment");
     }
-    const json_t *last = json_array_get(approvals, n == 0 ? 0 : n - 1);
-    snprintf(title, sizeof title, "Approved by %s (approval %zu)", audit_text(last, "approver"), n);
-    add_entry(evidence, record, event, "decision", title, audit_text(last, "comment"));
+    add_entry(evidence, record, event, "decision", title, comment);
 }
 
 static void add_use_entry(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event)

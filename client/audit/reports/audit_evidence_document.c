@@ -473,15 +473,6 @@ static json_t *sessions_json(const struct grant_evidence *evidence)
     return audit_sort(array, evidence_compare_sessions);
 }
 
-static json_t *summarized_sessions_json(const struct grant_evidence *evidence)
-{
-    json_t *array = json_array(), *sum;
-    const char *point;
-    json_object_foreach (evidence->summarized, point, sum)
-        json_array_append_new(array, json_deep_copy(sum));
-    return audit_sort(array, evidence_compare_sessions);
-}
-
 /* Returns a new array with the receipts of the grant's barrier. */
 static json_t *receipts_json(const struct grant_evidence *evidence)
 {
@@ -607,7 +598,8 @@ json_t *evidence_document(const struct grant_evidence *evidence, const struct ev
                   "end", evidence->end == NULL ? json_null() : evidence->end, "locks", evidence->locks, "timeline",
                   timeline_json(evidence), "checks", checks.array, "proof", proof_json(proof));
     CHECK(document != NULL);
-    json_object_set_new(document, "summarized_sessions", summarized_sessions_json(evidence));
+    json_object_set_new(document, "summarized_sessions",
+                        audit_sort(audit_values(evidence->summarized), evidence_compare_sessions));
     json_object_set(document, "use", evidence->use);
     json_object_set_new(document, "uses_without_session", json_integer(count_uses_without_session(evidence)));
     json_object_set_new(document, "exposures", exposures_json(evidence));
