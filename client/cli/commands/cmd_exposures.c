@@ -125,17 +125,14 @@ static int parse_ids(const struct cli *cli, struct exposure_ids *list)
 
 static void print_attestation(const struct cli *cli, uint64_t id, uint64_t revision, bool is_part)
 {
-    char numbers[2][24];
-    (void)snprintf(numbers[0], sizeof numbers[0], "%" PRIu64, id);
-    (void)snprintf(numbers[1], sizeof numbers[1], "%" PRIu64, revision);
     if (cli_output(cli) == CLI_JSON)
-        output_json_line(cli->out, json_pack("{ss ss ss}", "id", numbers[0], "revision", numbers[1], "request_id",
-                                             cli_request_id()));
+        output_json_line(cli->out, json_pack("{s:o, s:o, s:s}", "id", revision_json(id), "revision",
+                                             revision_json(revision), "request_id", cli_request_id()));
     else if (cli_output(cli) == CLI_ID)
-        fprintf(cli->out, "%s\n", numbers[0]);
+        fprintf(cli->out, "%" PRIu64 "\n", id);
     else
-        fprintf(cli->out, "exposure %s is attested%s, at revision %s\n", numbers[0],
-                is_part ? " for the selected access" : "", numbers[1]);
+        fprintf(cli->out, "exposure %" PRIu64 " is attested%s, at revision %" PRIu64 "\n", id,
+                is_part ? " for the selected access" : "", revision);
     fflush(cli->out);
 }
 
