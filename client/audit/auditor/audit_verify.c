@@ -311,16 +311,6 @@ static struct slice event_of(const struct lapse_audit_record *record)
     return slice_of(record->event.data, record->event.len);
 }
 
-/* Checks that the readable form matches the encoded event. */
-static lapse_result check_readable(const struct lapse_audit_record *record, const json_t *event, bool newer,
-                                   const json_t *readable, struct lapse_error *error)
-{
-    if (readable != NULL && !audit_readable_matches(event, newer, readable))
-        return lapse_fail(error, LAPSE_DATA_LOSS,
-                          "record %" PRIu64 ": its readable form does not match its encoded event", record->revision);
-    return lapse_ok();
-}
-
 /* Returns the integer field `number` of the record's event, or 0 if it is missing. */
 static uint64_t event_number(const struct lapse_audit_record *record, uint32_t number)
 {
@@ -439,8 +429,9 @@ lapse_result audit_verify_record(struct audit_verify *verify, const struct lapse
         return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": its bytes are not a valid event",
                           record->revision);
     result = check_revision(record, error);
-    if (lapse_is_ok(result))
-        result = check_readable(record, event, newer, readable, error);
+    if (lapse_is_ok(result) && readable != NULL && !audit_readable_matches(event, newer, readable))
+        result = lapse_fail(error, LAPSE_DATA_LOSS,
+                            "record %" PRIu64 ": its readable form does not match its encoded event", record->revision);
     if (lapse_is_ok(result))
         result = accept_record(verify, record, error);
     if (lapse_is_ok(result) && record->revision > verify->last_delivered)
