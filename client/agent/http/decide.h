@@ -47,7 +47,6 @@ void agent_decider_set_connections(struct agent_decider *decider, struct connect
 void agent_decider_set_programs(struct agent_decider *decider, struct programs *programs);
 /* Returns the value that agent_decider_set_programs has set, or NULL. */
 struct programs *agent_decider_programs(const struct agent_decider *decider);
-struct lapse_guard *agent_decider_guard(const struct agent_decider *decider);
 /* Returns true while a check waits for the cluster or for a worker. */
 bool agent_decider_is_waiting(const struct agent_decider *decider);
 

@@ -424,9 +424,8 @@ lapse_result agent_local_start(const struct agent_local_options *options, struct
     /* Listen first, because the sessions' records belong to the running agent if the socket is in use. */
     lapse_result result = open_listener(options->config, options->inherited, &local->listener, error);
     if (lapse_is_ok(result))
-        result =
-            local_sessions_init(&local->sessions, agent_decider_guard(options->decider), options->config->local_state,
-                                options->config->point.lease_ms * 1000LL, local->epoll, local->wake, error);
+        result = local_sessions_init(&local->sessions, options->guard, options->config->local_state,
+                                     options->config->point.lease_ms * 1000LL, local->epoll, local->wake, error);
     if (lapse_is_ok(result) && options->inherited != NULL)
         result = restore_state(local, options->inherited, error);
     local->sessions.is_check_only = options->config->ends == LAPSE_TERMINATION_NONE;

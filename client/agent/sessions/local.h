@@ -18,6 +18,7 @@ struct handover;
 
 struct agent_local_options {
     const struct agent_config *config; /* [local] */
+    struct lapse_guard *guard;
     struct agent_decider *decider;
     struct worker_pool *pool;
     /* A predecessor's table, or NULL. It is used only during the start. Requests then wait until agent_local_resume. */
