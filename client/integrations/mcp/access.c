@@ -41,14 +41,9 @@ static const struct setting access_settings[] = {
 
 void mcp_access_config_parts(struct mcp_access_config *config, struct settings_part parts[MCP_ACCESS_PARTS])
 {
-    mcp_access_config_default(config);
+    settings_set_defaults(access_settings, config);
     parts[0] = (struct settings_part){access_settings, config};
     parts[1] = mcp_mappings_part(&config->mappings);
-}
-
-void mcp_access_config_default(struct mcp_access_config *config)
-{
-    settings_set_defaults(access_settings, config);
 }
 
 /* --- Identity ----------------------------------------------------------------------------------------------------- */

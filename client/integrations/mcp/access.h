@@ -32,11 +32,9 @@ struct mcp_access_config {
     uint32_t wait_ms;     /* How long a call waits for an approver. */
     struct mcp_mappings mappings;
 };
-/* The parts of a settings file that fill `config`, which must be zeroed. A gateway without a file calls
- * mcp_access_config_default. */
+/* Sets the defaults in `config`, which must be zeroed, and returns the parts of a settings file that fill it. */
 #define MCP_ACCESS_PARTS 2
 void mcp_access_config_parts(struct mcp_access_config *config, struct settings_part parts[MCP_ACCESS_PARTS]);
-void mcp_access_config_default(struct mcp_access_config *config);
 
 struct mcp_access;
 struct mcp_authz;

@@ -102,13 +102,11 @@ lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config 
     struct settings_part parts[1 + MCP_ACCESS_PARTS] = {{.table = settings, .config = config}};
     lapse_result result = lapse_ok();
     settings_set_defaults(settings, config);
-    if (source->file != NULL) {
-        mcp_access_config_parts(&config->access, parts + 1);
+    mcp_access_config_parts(&config->access, parts + 1);
+    if (source->file != NULL)
         result = point_config_load(source->file, parts, ARRAY_LEN(parts), &config->point, error);
-    } else {
-        mcp_access_config_default(&config->access);
+    else
         settings_set_defaults(point_settings, &config->point);
-    }
     if (lapse_is_ok(result))
         result = apply_flags(source, config, error);
     if (lapse_is_ok(result))
