@@ -102,7 +102,7 @@ static void send_message(struct client *client, unsigned status, const char *hea
     struct buf text;
     size_t unread = 0;
     buf_init(&text, 2 * LIMIT_MCP_RESULT_BYTES);
-    bool fits = lapse_is_ok(mcp_message_write(message, &text));
+    bool fits = json_exact_write(message, &text);
     if (client->tenant != NULL && text.len + stream_pending(http->stream) > LIMIT_STREAM_LOW_WATER)
         TAILQ_FOREACH (each, &client->tenant->clients, in_tenant)
             unread += stream_pending(each->http.stream);

@@ -305,7 +305,7 @@ static struct transfer *transfer_new(struct link *link, enum transfer_kind kind,
     http_set_ca_file(transfer->easy, config->ca_file);
     if (message != NULL) {
         /* The message fits, because its estimated memory use (`weight`) has already been limited. */
-        CHECK(lapse_is_ok(mcp_message_write(message, &transfer->request)));
+        CHECK(json_exact_write(message, &transfer->request));
         SET(transfer, CURLOPT_POST, 1L);
         SET(transfer, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)transfer->request.len);
         SET(transfer, CURLOPT_READFUNCTION, on_read);

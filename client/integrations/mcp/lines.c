@@ -148,8 +148,7 @@ bool lines_send(struct lines *lines, const json_t *message, void *tag)
     struct outgoing *queued = mem_calloc(1, sizeof *queued);
     queued->tag = tag;
     buf_init(&queued->text, LIMIT_MCP_AGENT_BYTES);
-    bool fits = lapse_is_ok(mcp_message_write(message, &queued->text)) &&
-                lapse_is_ok(buf_append(&queued->text, "\n", 1)) &&
+    bool fits = json_exact_write(message, &queued->text) && lapse_is_ok(buf_append(&queued->text, "\n", 1)) &&
                 lines->out_bytes + queued->text.len <= LIMIT_MCP_AGENT_BYTES;
     TAILQ_INSERT_TAIL(&lines->out, queued, entry);
     lines->out_bytes += queued->text.len;

@@ -5,7 +5,6 @@
 #include <strings.h>
 
 #include "base/check.h"
-#include "client/integrations/mcp/json_exact.h"
 #include "client/integrations/mcp/limits.h"
 
 #define META_VERSION "io.modelcontextprotocol/protocolVersion"
@@ -96,13 +95,6 @@ json_t *mcp_tool_error_new(json_t *id, const char *text)
                   "complete", "isError", 1, "content", "type", "text", "text", string_of(text));
     CHECK(response != NULL);
     return response;
-}
-
-lapse_result mcp_message_write(const json_t *message, struct buf *out)
-{
-    if (json_exact_write(message, out))
-        return lapse_ok();
-    return lapse_fail(NULL, LAPSE_RESOURCE_EXHAUSTED, "the message is too long");
 }
 
 /* --- Messages from an AI agent ------------------------------------------------------------------------------------ */

@@ -9,6 +9,7 @@
 #include <jansson.h>
 
 #include "base/bytes.h"
+#include "client/integrations/mcp/json_exact.h"
 
 /* The first version without `initialize` and sessions. Earlier versions are called old. */
 #define MCP_VERSION_NEW "2026-07-28"
@@ -70,9 +71,6 @@ json_t *mcp_message_read(struct slice text);
 const char *mcp_version_find(const char *version);
 /* Removes the features that the gateway refuses from the capabilities of an AI agent or a server. Accepts NULL. */
 void mcp_capabilities_trim(json_t *capabilities);
-
-/* Appends the message as one line, without a newline. On RESOURCE_EXHAUSTED, `out` is full and holds part of it. */
-lapse_result mcp_message_write(const json_t *message, struct buf *out) LAPSE_MUST_USE;
 
 /* Creates an error response, which the caller frees. `id` is borrowed, and is NULL if it is unknown. */
 json_t *mcp_error_new(json_t *id, enum mcp_error_code code, const char *format, ...) LAPSE_PRINTF(3, 4);

@@ -44,7 +44,7 @@ static void try_agent(struct slice text)
     struct buf line;
     json_t *refusal = mcp_message_parse(text, &first);
     buf_init(&line, refusal != NULL ? LIMIT_MCP_HEAD_BYTES : first.weight);
-    CHECK(lapse_is_ok(mcp_message_write(refusal != NULL ? refusal : first.json, &line)));
+    CHECK(json_exact_write(refusal != NULL ? refusal : first.json, &line));
     CHECK(memchr(line.data, '\n', line.len) == NULL);
     if (refusal == NULL) {
         try_mapping(first.params);

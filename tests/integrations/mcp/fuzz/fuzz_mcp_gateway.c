@@ -288,8 +288,8 @@ static void send_message(void *arg, struct mcp_call *call, const json_t *message
     struct link *link = arg;
     struct buf text;
     buf_init(&text, SIZE_MAX / 2);
-    const lapse_result result = mcp_message_write(message, &text);
-    CHECK(lapse_is_ok(result) && memchr(text.data, '\n', text.len) == NULL);
+    const bool fits = json_exact_write(message, &text);
+    CHECK(fits && memchr(text.data, '\n', text.len) == NULL);
     buf_free(&text);
     if (needs_grant(message)) {
         CHECK(call != NULL && call->has_permit && call->authz->state == VALID);

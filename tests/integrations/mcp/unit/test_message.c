@@ -105,8 +105,7 @@ Test(mcp_message, a_number_keeps_its_digits)
         struct buf out;
         json_t *message = mcp_message_read(slice_str(inputs[i]));
         buf_init(&out, 200);
-        expect(lapse_is_ok(mcp_message_write(message, &out)) && slice_equal(buf_slice(&out), slice_str(inputs[i])),
-               "%s", inputs[i]);
+        expect(json_exact_write(message, &out) && slice_equal(buf_slice(&out), slice_str(inputs[i])), "%s", inputs[i]);
         buf_free(&out);
         json_decref(message);
     }
