@@ -23,10 +23,7 @@
 /* Returns true if `text` consists of 1 to MCP_NAME_MAX characters from `letters`. */
 static bool is_name(struct slice text, const char *letters)
 {
-    size_t i = 0;
-    while (i < text.len && text.data[i] != '\0' && strchr(letters, text.data[i]) != NULL)
-        i++;
-    return i > 0 && i == text.len && i <= MCP_NAME_MAX;
+    return text.len > 0 && text.len <= MCP_NAME_MAX && slice_has_only(text, letters);
 }
 
 /* Returns an empty slice if `value` is not a string. */

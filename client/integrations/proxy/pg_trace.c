@@ -280,22 +280,18 @@ static struct step *oldest_step(struct pg_trace *trace)
 /* Reads the string at the start of `rest`, which may be truncated. `len` is the remaining length of the full body. */
 static struct text *read_text(struct pg_trace *trace, struct slice rest, uint32_t len)
 {
-    const uint8_t *end = rest.len == 0 ? NULL : memchr(rest.data, '\0', rest.len);
-    size_t seen = end == NULL ? rest.len : (size_t)(end - rest.data);
-    return text_new(trace, slice_of(rest.data, seen), end == NULL ? len : (uint32_t)seen);
+    const size_t seen = slice_find(rest, '\0');
+    return text_new(trace, slice_of(rest.data, seen), seen == rest.len ? len : (uint32_t)seen);
 }
 
 /* Returns a copy of the next name, which the caller frees. Returns NULL if it is malformed or exceeds
  * PG_TRACE_NAME_MAX. */
 static char *read_name(struct slice *rest)
 {
-    const uint8_t *end = rest->len == 0 ? NULL : memchr(rest->data, '\0', rest->len);
-    if (end == NULL || end - rest->data > PG_TRACE_NAME_MAX)
+    const size_t len = slice_find(*rest, '\0');
+    if (len == rest->len || len > PG_TRACE_NAME_MAX)
         return NULL;
-    char *name = mem_strdup((const char *)rest->data);
-    size_t len = (size_t)(end - rest->data) + 1;
-    *rest = slice_of(rest->data + len, rest->len - len);
-    return name;
+    return mem_strdup((const char *)slice_cut(rest, '\0').data);
 }
 
 static void on_query(struct pg_trace *trace, struct text *text)
