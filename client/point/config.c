@@ -217,3 +217,13 @@ lapse_result point_set_action(const struct setting *setting, const char *value, 
     lapse_result result = action_validate(slice_str(value), error);
     return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
 }
+
+bool point_list_has(const char *list, const char *item)
+{
+    for (size_t len; *(list += strspn(list, ", ")) != '\0'; list += len) {
+        len = strcspn(list, ", ");
+        if (slice_equal(slice_of(list, len), slice_str(item)))
+            return true;
+    }
+    return false;
+}

@@ -69,5 +69,7 @@ lapse_result point_set_resource(const struct setting *setting, const char *value
                                 struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result point_set_action(const struct setting *setting, const char *value, void *config,
                               struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true if `item` is in a setting's value, whose items are separated by commas or spaces. */
+bool point_list_has(const char *list, const char *item);
 
 #endif

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "client/integrations/console/calls.h"
 #include "client/lib/client.h"
+#include "client/point/config.h"
 
 struct node {
     STAILQ_ENTRY(node) entry;
@@ -54,18 +55,6 @@ void nodes_renew(struct nodes *nodes)
     CHECK(pthread_mutex_unlock(&nodes->lock) == 0);
 }
 
-static bool is_listed(const char *endpoint, const char *endpoints)
-{
-    size_t len = strlen(endpoint);
-    bool listed = false;
-    for (const char *at = endpoints; *at != '\0' && !listed; at += strspn(at, ", ")) {
-        size_t n = strcspn(at, ", ");
-        listed = n == len && memcmp(at, endpoint, len) == 0;
-        at += n;
-    }
-    return listed;
-}
-
 static lapse_result add_node_client(struct nodes *nodes, const char *endpoints, struct lapse_client **client,
                                     struct lapse_error *error)
 {
@@ -93,7 +82,7 @@ lapse_result nodes_client(struct nodes *nodes, const char *endpoint, struct laps
 {
     const char *known = nodes->credentials->endpoints;
     struct node *node;
-    if (endpoint != NULL && !is_listed(endpoint, known))
+    if (endpoint != NULL && !point_list_has(known, endpoint))
         return lapse_fail(error, LAPSE_NOT_FOUND, "%.100s is not one of the endpoints %.150s", endpoint, known);
     endpoint = endpoint == NULL ? known : endpoint;
     STAILQ_FOREACH (node, &nodes->all, entry)

@@ -343,16 +343,6 @@ static lapse_result identify_agent(struct client *client, struct lapse_error *er
     return mcp_access_identify(client->front->access, agent, error);
 }
 
-static bool is_listed(const char *list, const char *item)
-{
-    for (size_t len; *(list += strspn(list, ", ")) != '\0'; list += len) {
-        len = strcspn(list, ", ");
-        if (slice_equal(slice_of(list, len), slice_str(item)))
-            return true;
-    }
-    return false;
-}
-
 /* No part of a body is stored until this function has accepted the head. serve_request maps the error code to an HTTP
  * status. */
 static lapse_result admit_request(struct client *client, struct lapse_error *cause)
@@ -363,7 +353,7 @@ static lapse_result admit_request(struct client *client, struct lapse_error *cau
     struct client *each;
     size_t own = MIN(http->announced, (uint64_t)LIMIT_MCP_REQUEST_BYTES), held = own;
     /* A web page from another origin can make a browser present its certificate, and can reach loopback. */
-    if (origin != NULL && !is_listed(client->front->config->origins, origin))
+    if (origin != NULL && !point_list_has(client->front->config->origins, origin))
         return lapse_fail(cause, LAPSE_PERMISSION_DENIED,
                           "this Origin is not allowed; add it to agents.origins in the gateway's configuration");
     if (!slice_equal(target, slice_str("/mcp")) && !slice_starts_with(target, slice_str("/mcp?")))

@@ -4,6 +4,7 @@
 
 #include "base/sha256.h"
 #include "base/text.h"
+#include "client/point/config.h"
 
 #define EVERYBODY "PUBLIC"
 #define HASH_DIGITS 16
@@ -55,16 +56,9 @@ void findings_add_row(struct scanner_findings *findings, const char *kind, const
 static bool is_listed(const char *list, const struct scanner_finding *finding)
 {
     /* PUBLIC in the list means all users, never an account of that name. */
-    const char *name = finding->name == NULL ? EVERYBODY : finding->name;
-    if (finding->name != NULL && strcmp(name, EVERYBODY) == 0)
-        return false;
-    while (*(list += strspn(list, ", ")) != '\0') {
-        const size_t len = strcspn(list, ", ");
-        if (slice_equal(slice_of(list, len), slice_str(name)))
-            return true;
-        list += len;
-    }
-    return false;
+    if (finding->name == NULL)
+        return point_list_has(list, EVERYBODY);
+    return strcmp(finding->name, EVERYBODY) != 0 && point_list_has(list, finding->name);
 }
 
 /* Compares the members by which the cluster identifies a finding. */
