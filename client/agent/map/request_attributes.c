@@ -4,23 +4,20 @@
 
 #include "proto/grant/network.h"
 
-bool agent_method_parse(struct slice method, char *out, size_t size)
+/* Copies `text` in lower case. Returns false if it does not fit, or has a character that is not in `allowed`. */
+static bool copy_lower(struct slice text, const char *allowed, char *out, size_t size)
 {
-    if (method.len >= size)
+    if (text.len >= size || !slice_has_only(text, allowed))
         return false;
-    for (size_t i = 0; i < method.len; i++) {
-        uint8_t c = method.data[i];
-        if ((c < 'A' || c > 'Z') && c != '-')
-            return false;
-        out[i] = (char)(c == '-' ? c : c | 0x20);
-    }
-    out[method.len] = '\0';
+    for (size_t i = 0; i < text.len; i++)
+        out[i] = (char)(text.data[i] >= 'A' && text.data[i] <= 'Z' ? text.data[i] | 0x20 : text.data[i]);
+    out[text.len] = '\0';
     return true;
 }
 
-static bool is_host_character(uint8_t c)
+bool agent_method_parse(struct slice method, char *out, size_t size)
 {
-    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' || c == '-' || c == ':';
+    return copy_lower(method, "ABCDEFGHIJKLMNOPQRSTUVWXYZ-", out, size);
 }
 
 /* Returns the host without port and brackets, and sets `rest` to what follows. `host` must not be empty. */
@@ -48,16 +45,9 @@ static bool parse_host(struct slice host, char *out, size_t size)
     if (host.len == 0)
         return true;
     struct slice name = split_host(host, &rest);
-    if (name.len >= size || !is_port(rest) || (name.len > 0 && name.data[name.len - 1] == '.'))
+    if (!is_port(rest) || (name.len > 0 && name.data[name.len - 1] == '.'))
         return false;
-    for (size_t i = 0; i < name.len; i++) {
-        uint8_t c = name.data[i];
-        out[i] = (char)(c >= 'A' && c <= 'Z' ? c | 0x20 : c);
-        if (!is_host_character((uint8_t)out[i]))
-            return false;
-    }
-    out[name.len] = '\0';
-    return true;
+    return copy_lower(name, ASCII_ALPHANUMERIC ".-:", out, size);
 }
 
 /* nginx sends "unix:" for a client on a Unix socket, which has no address. */
