@@ -40,7 +40,7 @@ static bool has_cgroup(const struct local_session *session)
 
 bool local_sessions_read_table(struct local_sessions *sessions)
 {
-    sessions->table_is_new = sessions->table_is_new || lapse_is_ok(process_table_read(&sessions->table, NULL));
+    sessions->table_is_new = sessions->table_is_new || process_table_read(&sessions->table);
     return sessions->table_is_new;
 }
 
@@ -464,7 +464,6 @@ static bool all_stopped(const struct local_sessions *sessions, int64_t now_us)
  * were seen stopped is therefore complete. */
 static void stop_all_targets(struct local_sessions *sessions, int64_t now_us)
 {
-    struct lapse_error error;
     struct local_session *session;
     bool quiet = false, done = !any_to_kill(sessions, now_us);
     int64_t until_us = clock_boot_us() + STOP_US_MAX;
@@ -472,7 +471,7 @@ static void stop_all_targets(struct local_sessions *sessions, int64_t now_us)
         TAILQ_FOREACH (session, &sessions->all, entry)
             if (must_be_killed(session, now_us))
                 signal_targets(session, SIGSTOP);
-        if (!lapse_is_ok(process_table_read(&sessions->table, &error)))
+        if (!process_table_read(&sessions->table))
             return;
         bool was_quiet = quiet;
         quiet = !find_more(sessions, now_us) && all_stopped(sessions, now_us);
@@ -495,11 +494,10 @@ static void kill_large_sessions(struct local_sessions *sessions, int64_t now_us)
 /* If the process table cannot be read, no session counts as terminated. */
 void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us)
 {
-    struct lapse_error error;
     struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
         session->client_left = !process_is_alive(&session->client);
-    bool read = lapse_is_ok(process_table_read(&sessions->table, &error));
+    bool read = process_table_read(&sessions->table);
     TAILQ_FOREACH (session, &sessions->all, entry)
         if (read && session->phase == LOCAL_ENDING)
             check_processes(session, now_us);

@@ -65,14 +65,14 @@ static int compare_pids(const void *a, const void *b)
     return (x->pid > y->pid) - (x->pid < y->pid);
 }
 
-lapse_result process_table_read(struct process_table *table, struct lapse_error *error)
+bool process_table_read(struct process_table *table)
 {
     struct local_process process;
     const struct dirent *entry;
     DIR *proc = opendir("/proc");
     table->n = 0;
     if (proc == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read /proc: %s", strerror(errno));
+        return false;
     while ((entry = readdir(proc)) != NULL)
         if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9' && process_read((pid_t)atoi(entry->d_name), &process)) {
             ARRAY_GROW(table->rows, table->n, table->capacity);
@@ -81,7 +81,7 @@ lapse_result process_table_read(struct process_table *table, struct lapse_error 
     (void)closedir(proc);
     if (table->n > 0)
         qsort(table->rows, table->n, sizeof table->rows[0], compare_pids);
-    return lapse_ok();
+    return true;
 }
 
 static bool may_see_all(void)

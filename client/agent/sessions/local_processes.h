@@ -29,8 +29,8 @@ struct process_table {
     size_t n, capacity;
 };
 
-/* Replaces the table's rows. Returns UNAVAILABLE if /proc cannot be read. */
-lapse_result process_table_read(struct process_table *table, struct lapse_error *error) LAPSE_MUST_USE;
+/* Replaces the table's rows. Returns false if /proc cannot be read. */
+bool process_table_read(struct process_table *table) LAPSE_MUST_USE;
 void process_table_free(struct process_table *table);
 /* Returns true if /proc hides other users' processes from this one (mount option hidepid). */
 bool process_table_is_partial(void);

@@ -116,7 +116,7 @@ Test(agent_local, a_handle_does_not_refer_to_another_process_with_the_same_pid)
 Test(agent_local, a_process_that_is_newer_than_the_table_is_added_in_order)
 {
     struct process_table table = {0};
-    expect(lapse_is_ok(process_table_read(&table, NULL)));
+    expect(process_table_read(&table));
     const size_t n = table.n;
     const pid_t first = start_sleeper(), second = start_sleeper();
     process_table_include(&table, second)->counted = true;
@@ -133,12 +133,11 @@ Test(agent_local, a_process_that_is_newer_than_the_table_is_added_in_order)
 Test(agent_local, the_process_table_lists_children_and_dead_processes)
 {
     struct process_table table = {0};
-    struct lapse_error error;
     siginfo_t info;
     pid_t living = start_sleeper(), dead = start_sleeper();
     expect_eq(kill(dead, SIGKILL), 0);
     expect_eq(waitid(P_PID, (id_t)dead, &info, WEXITED | WNOWAIT), 0);
-    expect(lapse_is_ok(process_table_read(&table, &error)));
+    expect(process_table_read(&table));
     process_table_find(&table, getpid())->counted = true;
     process_table_mark(&table);
     expect(is_marked(&table, living) && !process_table_find(&table, living)->zombie);

@@ -36,8 +36,7 @@ static pid_t start_process(int *terminal, bool streams)
 static void notify_terminal(pid_t pid, const char *notice)
 {
     struct process_table table = {0};
-    struct lapse_error error;
-    expect(lapse_is_ok(process_table_read(&table, &error)));
+    expect(process_table_read(&table));
     process_table_find(&table, pid)->counted = true;
     process_table_mark(&table);
     session_notify_terminals(&table, notice);
