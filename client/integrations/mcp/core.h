@@ -35,7 +35,7 @@ struct mcp_front_ops {
     void (*dismiss)(void *owner, void *route);
     /* The session has lost its server, and its calls have received errors. The front end must call mcp_session_close,
      * now or later. */
-    void (*gone)(void *owner, const char *reason);
+    void (*gone)(void *owner);
 };
 
 /* Opens a session and copies `agent`. Returns NULL if the limit for this AI agent or the total limit is reached. */

@@ -318,5 +318,5 @@ void mcp_server_gone(struct mcp_session *session, enum mcp_stop_outcome stop_out
         }
     }
     if (!known && session->front != NULL)
-        session->front->gone(session->owner, reason);
+        session->front->gone(session->owner);
 }

@@ -189,9 +189,8 @@ static void on_dismiss(void *owner, void *route)
     dismiss_route(route);
 }
 
-static void on_gone(void *owner, const char *reason)
+static void on_gone(void *owner)
 {
-    (void)reason;
     ((struct http_session *)owner)->over = true;
 }
 

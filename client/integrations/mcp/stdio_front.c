@@ -32,9 +32,9 @@ static void on_dismiss(void *owner, void *route)
 }
 
 /* Does nothing. The gateway restarts a server on standard input, so sessions never lose their server. */
-static void on_gone(void *owner, const char *reason)
+static void on_gone(void *owner)
 {
-    (void)owner, (void)reason;
+    (void)owner;
 }
 
 static void on_line(void *arg, struct slice line)
