@@ -58,8 +58,8 @@ static int64_t end_of(const json_t *grant)
     return ended_ms != 0 ? ended_ms : audit_number(grant, "deadline_ms");
 }
 
-/* Writes the ID of the barrier of the grant's final event, or "". A descendant grant that a later command revoked has
- * no barrier in its record. The record's revision is written instead, so that the grant is not shown as needing no
+/* Returns the ID of the barrier of the grant's final event, or 0. A descendant grant that a later command revoked has
+ * no barrier in its record. The record's revision is returned instead, so that the grant is not shown as needing no
  * confirmation. */
 static int64_t barrier_id_of(const json_t *event)
 {
