@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "base/bytes.h"
+#include "base/check.h"
 
 const char *url_skip_origin(const char *url)
 {

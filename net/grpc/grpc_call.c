@@ -10,11 +10,11 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "net/grpc/grpc_detail.h"
 #include "net/grpc/grpc_http.h"
 #include "net/grpc/grpc_trace.h"
 #include "net/grpc/limits.h"
-#include "base/minmax.h"
 
 struct grpc_server_counters grpc_server_counters;
 

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "net/grpc/grpc_request.h"
 #include "net/grpc/limits.h"
-#include "base/minmax.h"
 
 /* Flow control windows. They are large because snapshots and pages have megabytes. No memory is allocated before data
  * arrives. */

@@ -4,8 +4,8 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 
-#include "net/tcp_socket.h"
 #include "base/minmax.h"
+#include "net/tcp_socket.h"
 
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define CONNECT_TIMEOUT_MS 1000

@@ -5,10 +5,10 @@
  * numbers are those of reflection.proto. */
 #include "proto/api/reflection.h"
 
+#include "base/arrays.h"
 #include "base/check.h"
 #include "base/wire.h"
 #include "proto/api/descriptors_index.h"
-#include "base/arrays.h"
 
 enum {
     REQUEST_FILE_BY_FILENAME = 3,
