@@ -64,9 +64,10 @@ lapse_result point_config_check(const struct point_config *config, struct lapse_
 /* Returns true if `text` is "unix:/PATH", "IPV4:PORT" or "[IPV6]:PORT". Sets `*local` if only this machine can
  * connect. */
 bool point_address_parse(const char *text, bool *local);
-/* Both parse a setting whose value is the resource or the action of a grant. */
+/* Parses a setting whose value is the resource of a grant. */
 lapse_result point_set_resource(const struct setting *setting, const char *value, void *config,
                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Parses a setting whose value is the action of a grant. */
 lapse_result point_set_action(const struct setting *setting, const char *value, void *config,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns true if `item` is in a setting's value, whose items are separated by commas or spaces. */

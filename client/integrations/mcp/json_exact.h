@@ -13,7 +13,8 @@
 
 /* Works like json_loadb. */
 json_t *json_exact_parse(struct slice text, size_t flags, json_error_t *fault);
-/* Appends `value` without whitespace, so as one line. Returns false if `out` is full, and then holds part of it. */
+/* Appends `value` without whitespace, so it is a single line. Returns false if it does not fit, in which case `out`
+ * holds part of it. */
 bool json_exact_write(const json_t *value, struct buf *out);
 /* Returns true if `value` is a number that equals `number`, such as 7 or 7.0. Accepts NULL. */
 bool json_exact_equals(const json_t *value, json_int_t number);

@@ -19,7 +19,8 @@ struct lines_callbacks {
     /* Called just before bytes of a message with a `tag` are written. If it returns false, the message stays queued
      * until lines_withdraw is called. */
     bool (*may_write)(void *arg, void *tag);
-    /* Called before each read, unless it is NULL. If it returns false, reading pauses until it is resumed. */
+    /* Called before each read, unless it is NULL. If it returns false, reading pauses until lines_drain or
+     * lines_resume is called. */
     bool (*may_read)(void *arg);
 };
 
