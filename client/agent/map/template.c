@@ -90,28 +90,58 @@ lapse_result agent_template_parse(const char *text, struct agent_template *templ
 
 /* --- Expansion ---------------------------------------------------------------------------------------------------- */
 
-/* Sets `*value`, which stays empty if the request lacks the variable. Returns false if the value is ambiguous. */
-static bool find_value(const struct agent_piece *piece, const struct request_attributes *attributes, char *scratch,
-                       size_t size, struct slice *value)
+static enum agent_expansion expand_query(const struct agent_piece *piece, const struct request_attributes *attributes,
+                                         char *scratch, size_t size, struct slice *value)
 {
-    const struct slice values[] = {[AGENT_TEXT] = piece->text,
-                                   [AGENT_METHOD] = slice_str(attributes->method),
-                                   [AGENT_HOST] = slice_str(attributes->host),
-                                   [AGENT_PATH] = slice_of(attributes->target.path, attributes->target.path_len),
-                                   [AGENT_CLIENT_IP] = slice_str(attributes->address),
-                                   [AGENT_CERTIFICATE_SHA256] = slice_str(attributes->certificate_sha256),
-                                   [AGENT_CERTIFICATE_SPIFFE_ID] = slice_str(attributes->spiffe_id),
-                                   [AGENT_SOURCE_PRINCIPAL] = attributes->request->principal};
-    if (piece->variable == AGENT_HEADER)
-        return agent_request_header(attributes->request, piece->text, value) <= 1;
-    if (piece->variable == AGENT_QUERY) {
-        *value = slice_of(scratch, 0);
-        return agent_target_query(&attributes->target, piece->text, scratch, size, &value->len) !=
-               AGENT_QUERY_AMBIGUOUS;
+    size_t len = 0;
+    switch (agent_target_query(&attributes->target, piece->text, scratch, size, &len)) {
+    case AGENT_QUERY_ONE:
+        *value = slice_of(scratch, len);
+        return AGENT_EXPANDED;
+    case AGENT_QUERY_AMBIGUOUS:
+        return AGENT_AMBIGUOUS;
+    default:
+        return AGENT_MISSING;
     }
-    *value = piece->variable == AGENT_SEGMENT ? agent_target_segment(&attributes->target, piece->segment)
-                                              : values[piece->variable];
-    return true;
+}
+
+static enum agent_expansion expand_piece(const struct agent_piece *piece, const struct request_attributes *attributes,
+                                         char *scratch, size_t size, struct slice *value)
+{
+    switch (piece->variable) {
+    case AGENT_TEXT:
+        *value = piece->text;
+        return AGENT_EXPANDED;
+    case AGENT_METHOD:
+        *value = slice_str(attributes->method);
+        return AGENT_EXPANDED;
+    case AGENT_HOST:
+        *value = slice_str(attributes->host);
+        return AGENT_EXPANDED;
+    case AGENT_PATH:
+        *value = slice_of(attributes->target.path, attributes->target.path_len);
+        return AGENT_EXPANDED;
+    case AGENT_SEGMENT:
+        *value = agent_target_segment(&attributes->target, piece->segment);
+        return AGENT_EXPANDED;
+    case AGENT_QUERY:
+        return expand_query(piece, attributes, scratch, size, value);
+    case AGENT_HEADER:
+        return agent_request_header(attributes->request, piece->text, value) > 1 ? AGENT_AMBIGUOUS : AGENT_EXPANDED;
+    case AGENT_CLIENT_IP:
+        *value = slice_str(attributes->address);
+        return AGENT_EXPANDED;
+    case AGENT_CERTIFICATE_SHA256:
+        *value = slice_str(attributes->certificate_sha256);
+        return AGENT_EXPANDED;
+    case AGENT_CERTIFICATE_SPIFFE_ID:
+        *value = slice_str(attributes->spiffe_id);
+        return AGENT_EXPANDED;
+    case AGENT_SOURCE_PRINCIPAL:
+        *value = attributes->request->principal;
+        return AGENT_EXPANDED;
+    }
+    return AGENT_MISSING;
 }
 
 /* Returns the string between the braces, for error messages. */
@@ -149,15 +179,15 @@ enum agent_expansion agent_template_expand(const struct agent_template *template
     for (uint32_t i = 0; i < template->n_pieces; i++) {
         const struct agent_piece *piece = &template->pieces[i];
         struct slice value = {NULL, 0};
-        enum agent_expansion expansion = AGENT_EXPANDED;
+        enum agent_expansion expansion = expand_piece(piece, attributes, scratch, sizeof scratch, &value);
         bool segment_only = template->n_pieces > 1 && piece->variable != AGENT_TEXT && piece->variable != AGENT_PATH;
-        if (!find_value(piece, attributes, scratch, sizeof scratch, &value))
-            expansion = AGENT_AMBIGUOUS;
-        else if (value.len == 0)
+        if (expansion == AGENT_EXPANDED && value.len == 0)
             expansion = AGENT_MISSING;
-        else if (!slice_is_text(value, false) || (segment_only && memchr(value.data, '/', value.len) != NULL))
+        else if (expansion == AGENT_EXPANDED &&
+                 (!slice_is_text(value, false) || (segment_only && memchr(value.data, '/', value.len) != NULL)))
             expansion = AGENT_AMBIGUOUS;
-        else if (!append_value(value, template->spells && piece->variable != AGENT_TEXT, out, size, &len))
+        else if (expansion == AGENT_EXPANDED &&
+                 !append_value(value, template->spells && piece->variable != AGENT_TEXT, out, size, &len))
             expansion = AGENT_TOO_LONG;
         if (expansion != AGENT_EXPANDED) {
             *what = variable_name(template, piece);
