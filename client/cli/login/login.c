@@ -28,7 +28,6 @@
 #include "base/replace_file.h"
 #include "base/sha256.h"
 #include "base/thread.h"
-#include "client/audit/auditor/audit_event.h"
 #include "client/lib/membership.h"
 #include "client/cli/login/limits.h"
 #include "client/cli/login/login_call.h"
@@ -70,6 +69,19 @@ const char *login_file(const char *directory, const char *name, char path[LOGIN_
 {
     (void)snprintf(path, LOGIN_PATH_SIZE, "%s/%s", directory, name);
     return path;
+}
+
+static const char *text_of(const json_t *object, const char *name)
+{
+    const char *text = json_string_value(json_object_get(object, name));
+    return text == NULL ? "" : text;
+}
+
+/* Returns an integer member. Protobuf's JSON mapping encodes 64-bit integers as strings. */
+static int64_t number_of(const json_t *object, const char *name)
+{
+    const json_t *value = json_object_get(object, name);
+    return json_is_string(value) ? strtoll(json_string_value(value), NULL, 10) : json_integer_value(value);
 }
 
 /* --- Keys and secrets --------------------------------------------------------------------------------------------- */
@@ -155,7 +167,7 @@ static struct login_attempt *attempt_new(const struct login_options *options, co
     attempt->port.waits_for_quorum = true;
     attempt->port.address = copy_string(attempt, options->address);
     attempt->port.ca_file = copy_string(attempt, ca_file == NULL ? options->ca_file : ca_file);
-    if (strcmp(audit_text(before, "address"), options->address) == 0) {
+    if (strcmp(text_of(before, "address"), options->address) == 0) {
         attempt->port.directory = attempt->options.directory;
         attempt->usual = copy_string(attempt, json_string_value(json_object_get(before, "issuer")));
         if (options->ca_file == NULL)
@@ -163,7 +175,7 @@ static struct login_attempt *attempt_new(const struct login_options *options, co
     }
     if (options->nodes != NULL)
         attempt->port.nodes = json_deep_copy(options->nodes);
-    else if (strcmp(audit_text(before, "address"), options->address) == 0)
+    else if (strcmp(text_of(before, "address"), options->address) == 0)
         attempt->port.nodes = json_incref(json_object_get(before, "nodes"));
     buf_init(&attempt->url, URL_MAX);
     json_decref(before);
@@ -195,7 +207,7 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
     size_t i, n = 0;
     json_t *issuer, *usual = NULL;
     json_array_foreach (json_object_get(attempt->described, "issuers"), i, issuer) {
-        const char *name = audit_text(issuer, "name");
+        const char *name = text_of(issuer, "name");
         bool for_workloads = json_is_true(json_object_get(issuer, "workloads"));
         if (wanted != NULL ? strcmp(wanted, name) != 0 : for_workloads != (attempt->options.token != NULL))
             continue;
@@ -233,7 +245,7 @@ static void find_old_key(struct login_attempt *attempt)
     hash_secret(attempt->options.token, token_hash);
     json_t *before = json_load_file(login_file(directory, "login.json", path), 0, NULL);
     attempt->has_old_key = attempt->is_key_saved =
-        strcmp(audit_text(before, "shown"), token_hash) == 0 &&
+        strcmp(text_of(before, "shown"), token_hash) == 0 &&
         lapse_is_ok(read_key(login_file(directory, "key.pem", path), &attempt->key, NULL));
     json_decref(before);
 }
@@ -255,8 +267,8 @@ static lapse_result prepare_login(struct login_attempt *attempt, struct lapse_er
     if (!lapse_is_ok(result) || options->announce == NULL)
         return result;
     hash_key(attempt->key, key);
-    const struct login_announced announced = {audit_text(attempt->described, "endpoints"),
-                                              audit_text(attempt->described, "ca_certificates"), key};
+    const struct login_announced announced = {text_of(attempt->described, "endpoints"),
+                                              text_of(attempt->described, "ca_certificates"), key};
     return options->announce(options->arg, &announced, error);
 }
 
@@ -266,7 +278,7 @@ static lapse_result prepare_login(struct login_attempt *attempt, struct lapse_er
 static json_t *build_login_request(const struct login_attempt *attempt)
 {
     char *request = request_certificate(attempt->key);
-    json_t *object = json_pack("{s:s, s:s}", "issuer", audit_text(attempt->issuer, "name"), "request", request);
+    json_t *object = json_pack("{s:s, s:s}", "issuer", text_of(attempt->issuer, "name"), "request", request);
     free(request);
     CHECK(object != NULL);
     return object;
@@ -287,9 +299,9 @@ static void build_authorization_url(struct login_attempt *attempt)
     hash_secret(attempt->verifier, challenge);
     const char *const parameters[][2] = {
         {"response_type", "code"},
-        {"client_id", audit_text(attempt->issuer, "client_id")},
+        {"client_id", text_of(attempt->issuer, "client_id")},
         {"redirect_uri", attempt->redirect_uri},
-        {"scope", audit_text(attempt->issuer, "scopes")},
+        {"scope", text_of(attempt->issuer, "scopes")},
         {"state", attempt->state},
         {"nonce", nonce},
         {"code_challenge", challenge},
@@ -300,7 +312,7 @@ static void build_authorization_url(struct login_attempt *attempt)
         {"max_age", options->again ? "0" : NULL}, /* Some issuers report the authentication time only on request. */
         {"acr_values", options->by},
     };
-    CHECK(escaper != NULL && lapse_is_ok(buf_printf(url, "%s", audit_text(attempt->issuer, "authorization_endpoint"))));
+    CHECK(escaper != NULL && lapse_is_ok(buf_printf(url, "%s", text_of(attempt->issuer, "authorization_endpoint"))));
     for (size_t i = 0; i < ARRAY_LEN(parameters); i++) {
         char *escaped = parameters[i][1] == NULL ? NULL : curl_easy_escape(escaper, parameters[i][1], 0);
         const char *before = memchr(url->data, '?', url->len) == NULL ? "?" : "&";
@@ -318,7 +330,7 @@ static void build_authorization_url(struct login_attempt *attempt)
 static lapse_result begin_browser(struct login_attempt *attempt, struct lapse_error *error)
 {
     uint8_t secrets[2][SHA256_BYTES];
-    json_t *described, *request = json_pack("{s:s}", "issuer", audit_text(attempt->issuer, "name"));
+    json_t *described, *request = json_pack("{s:s}", "issuer", text_of(attempt->issuer, "name"));
     lapse_result result =
         login_call(&attempt->port, &(struct login_request){.method = "Describe", .body = request}, &described, error);
     if (!lapse_is_ok(result))
@@ -386,16 +398,16 @@ static lapse_result log_in_with_device_code(struct login_attempt *attempt, struc
     lapse_result result = login_call(&attempt->port, &begin, &device, error);
     if (!lapse_is_ok(result))
         return result;
-    fprintf(stderr, "Open %s and enter the code %s\n", audit_text(device, "verification_uri"),
-            audit_text(device, "user_code"));
-    int64_t until_ms = clock_boot_ms() + audit_number(device, "expires_ms");
-    int64_t pause_ms = audit_number(device, "interval_ms") > 0 ? audit_number(device, "interval_ms") : SLOWER_MS;
+    fprintf(stderr, "Open %s and enter the code %s\n", text_of(device, "verification_uri"),
+            text_of(device, "user_code"));
+    int64_t until_ms = clock_boot_ms() + number_of(device, "expires_ms");
+    int64_t pause_ms = number_of(device, "interval_ms") > 0 ? number_of(device, "interval_ms") : SLOWER_MS;
     result = lapse_failed(LAPSE_UNAVAILABLE);
     while ((result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_RESOURCE_EXHAUSTED) &&
            clock_boot_ms() < until_ms) {
         (void)usleep((useconds_t)(pause_ms * 1000));
         json_t *request = build_login_request(attempt);
-        CHECK(json_object_set_new(request, "device_code", json_string(audit_text(device, "device_code"))) == 0);
+        CHECK(json_object_set_new(request, "device_code", json_string(text_of(device, "device_code"))) == 0);
         result = send_code(attempt, request, error);
         pause_ms += result.code == LAPSE_RESOURCE_EXHAUSTED ? SLOWER_MS : 0;
     }
@@ -427,11 +439,10 @@ static lapse_result store_state(const struct login_attempt *attempt, const char 
 {
     const struct login_endpoint *port = &attempt->port;
     const json_t *login = json_object_get(attempt->response, "login");
-    json_t *state =
-        json_pack("{s:s, s:s*, s:O*, s:s, s:s, s:s, s:I, s:s*}", "address", port->address, "ca_file", port->ca_file,
-                  "nodes", port->nodes, "issuer", audit_text(login, "issuer"), "login", audit_text(login, "name"),
-                  "refresh_token", audit_text(attempt->response, "refresh_token"), "until_ms",
-                  (json_int_t)audit_number(login, "until_ms"), "shown", token_hash);
+    json_t *state = json_pack("{s:s, s:s*, s:O*, s:s, s:s, s:s, s:I, s:s*}", "address", port->address, "ca_file",
+                              port->ca_file, "nodes", port->nodes, "issuer", text_of(login, "issuer"), "login",
+                              text_of(login, "name"), "refresh_token", text_of(attempt->response, "refresh_token"),
+                              "until_ms", (json_int_t)number_of(login, "until_ms"), "shown", token_hash);
     lapse_result result = write_state(attempt->options.directory, state, error);
     json_decref(state);
     return result;
@@ -467,20 +478,20 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
     /* Remove the stored membership, because the new login may be for another cluster. */
     (void)unlink(login_file(directory, LOGIN_MEMBERS_FILE, path));
     lapse_result result =
-        write_login_file(directory, "authorities.pem", audit_text(attempt->described, "ca_certificates"), error);
+        write_login_file(directory, "authorities.pem", text_of(attempt->described, "ca_certificates"), error);
     if (lapse_is_ok(result))
         result = store_state(attempt, token != NULL ? token_hash : NULL, error);
     if (lapse_is_ok(result) && !attempt->is_key_saved)
         result = store_key(attempt, error);
     if (lapse_is_ok(result))
-        result = write_login_file(directory, "certificate.pem", audit_text(attempt->response, "certificate"), error);
+        result = write_login_file(directory, "certificate.pem", text_of(attempt->response, "certificate"), error);
     file_unlock(lock);
     if (!lapse_is_ok(result))
         return result;
-    *done = (struct login_done){.until_ms = audit_number(login, "until_ms"),
-                                .groups_omitted = (uint32_t)audit_number(attempt->response, "groups_omitted")};
-    (void)snprintf(done->endpoints, sizeof done->endpoints, "%s", audit_text(attempt->described, "endpoints"));
-    (void)snprintf(done->subject, sizeof done->subject, "%s", audit_text(login, "subject"));
+    *done = (struct login_done){.until_ms = number_of(login, "until_ms"),
+                                .groups_omitted = (uint32_t)number_of(attempt->response, "groups_omitted")};
+    (void)snprintf(done->endpoints, sizeof done->endpoints, "%s", text_of(attempt->described, "endpoints"));
+    (void)snprintf(done->subject, sizeof done->subject, "%s", text_of(login, "subject"));
     json_array_foreach (json_object_get(login, "groups"), i, group)
         cstr_append(done->groups, sizeof done->groups, "%s%s", i > 0 ? " " : "", json_string_value(group));
     return lapse_ok();
@@ -605,7 +616,7 @@ static bool is_valid(const char *directory)
 /* Returns the login ports in `state`, the contents of login.json. The caller releases `nodes`. */
 static struct login_endpoint read_endpoint(const char *directory, const json_t *state)
 {
-    return (struct login_endpoint){.address = audit_text(state, "address"),
+    return (struct login_endpoint){.address = text_of(state, "address"),
                                    .directory = directory,
                                    .ca_file = json_string_value(json_object_get(state, "ca_file")),
                                    .nodes = json_incref(json_object_get(state, "nodes"))};
@@ -633,7 +644,7 @@ static lapse_result before_renewal(void *arg, json_t *body, struct lapse_error *
     struct renewal *renewal = arg;
     renewal->is_sent = true;
     CHECK(json_object_set_new(body, "is_retry", json_boolean(renewal->port.is_unanswered)) == 0);
-    CHECK(json_object_set_new(body, "refresh_token", json_string(audit_text(renewal->state, "refresh_token"))) == 0);
+    CHECK(json_object_set_new(body, "refresh_token", json_string(text_of(renewal->state, "refresh_token"))) == 0);
     return write_renewal(renewal, true, error);
 }
 
@@ -650,13 +661,13 @@ static void on_rotated(void *arg, const char *refresh_token)
  * once. */
 static lapse_result store_renewal(struct renewal *renewal, const json_t *response, struct lapse_error *error)
 {
-    const char *token = audit_text(response, "refresh_token");
+    const char *token = text_of(response, "refresh_token");
     bool is_token_valid = *token != '\0' || !json_is_true(json_object_get(response, "unconfirmed"));
     if (*token != '\0')
         CHECK(json_object_set_new(renewal->state, "refresh_token", json_string(token)) == 0);
     lapse_result result = write_renewal(renewal, renewal->port.is_unanswered && !is_token_valid, error);
     return lapse_is_ok(result)
-               ? write_login_file(renewal->directory, "certificate.pem", audit_text(response, "certificate"), error)
+               ? write_login_file(renewal->directory, "certificate.pem", text_of(response, "certificate"), error)
                : result;
 }
 
@@ -675,12 +686,12 @@ static lapse_result renew_certificate(const char *directory, json_t *state, stru
     renewal.port.waits_for_quorum = !is_valid(directory);
     renewal.port.is_unanswered = json_is_true(json_object_get(state, "is_unanswered"));
     char *csr = request_certificate(key);
-    const struct login_request request = {
-        .method = "Renew",
-        .body = json_pack("{s:s, s:s}", "login", audit_text(state, "login"), "request", csr),
-        .before_send = before_renewal,
-        .on_rotated = on_rotated,
-        .arg = &renewal};
+    const struct login_request request = {.method = "Renew",
+                                          .body =
+                                              json_pack("{s:s, s:s}", "login", text_of(state, "login"), "request", csr),
+                                          .before_send = before_renewal,
+                                          .on_rotated = on_rotated,
+                                          .arg = &renewal};
     result = login_call(&renewal.port, &request, &response, error);
     if (result.code == LAPSE_ABORTED)
         CHECK(json_object_set_new(state, "is_token_lost", json_true()) == 0);
@@ -733,12 +744,12 @@ lapse_result login_revoke_token(const char *directory, const char *subject, stru
     char path[LOGIN_PATH_SIZE];
     lapse_result result = lapse_ok();
     json_t *response = NULL, *state = json_load_file(login_file(directory, "login.json", path), 0, NULL);
-    const char *name = audit_text(state, "login"), *token = audit_text(state, "refresh_token");
+    const char *name = text_of(state, "login"), *token = text_of(state, "refresh_token");
     if (*token != '\0' && slice_equal(slice_of(name, strcspn(name, " ")), slice_str(subject))) {
         struct login_endpoint port = read_endpoint(directory, state);
         const struct login_request request = {
             .method = "RevokeToken",
-            .body = json_pack("{s:s, s:s}", "issuer", audit_text(state, "issuer"), "refresh_token", token),
+            .body = json_pack("{s:s, s:s}", "issuer", text_of(state, "issuer"), "refresh_token", token),
             .is_single_use = true};
         port.deadline_ms = clock_boot_ms() + LIMIT_LOGIN_REVOKE_MS;
         result = login_call(&port, &request, &response, error);

@@ -13,7 +13,6 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "base/minmax.h"
-#include "client/audit/auditor/audit_event.h"
 #include "client/lib/membership.h"
 #include "client/cli/login/login.h"
 #include "client/cli/login/login_targets.h"
@@ -63,13 +62,19 @@ struct selection {
     json_t *description; /* The DescribeLoginResponse of the first healthy node. */
 };
 
+static const char *get_string(const json_t *object, const char *name)
+{
+    const char *value = json_string_value(json_object_get(object, name));
+    return value == NULL ? "" : value;
+}
+
 /* --- one connection ----------------------------------------------------------------------------------------------- */
 
 static CURLcode on_tls_context(CURL *curl, void *context, void *arg)
 {
     const struct probe *probe = arg;
     (void)curl;
-    certificate_require_node(context, audit_text(probe->selection->port->nodes, "trust_domain"));
+    certificate_require_node(context, get_string(probe->selection->port->nodes, "trust_domain"));
     return CURLE_OK;
 }
 
@@ -90,7 +95,7 @@ static int on_connected(void *arg, char *remote_ip, char *local_ip, int remote_p
 /* Makes the cluster's CA certificates the only trust anchors, and requires a node certificate. */
 static void require_node(struct probe *probe)
 {
-    const char *pem = audit_text(probe->selection->port->nodes, "ca_certificates");
+    const char *pem = get_string(probe->selection->port->nodes, "ca_certificates");
     struct curl_blob anchors = {.data = (void *)pem, .len = strlen(pem), .flags = CURL_BLOB_COPY};
     SET(probe, CURLOPT_CAINFO, NULL);
     SET(probe, CURLOPT_CAPATH, NULL);
@@ -218,8 +223,8 @@ static struct selection *selection_new(struct login_endpoint *port)
     selection->multi = curl_multi_init();
     selection->headers = curl_slist_append(NULL, "Content-Type: application/json");
     CHECK(selection->multi != NULL && selection->headers != NULL);
-    selection->n_targets = login_targets_list(port->address, audit_text(port->nodes, "login_addresses"),
-                                              audit_text(port->nodes, "preferred"), selection->targets);
+    selection->n_targets = login_targets_list(port->address, get_string(port->nodes, "login_addresses"),
+                                              get_string(port->nodes, "preferred"), selection->targets);
     for (size_t i = 0; i < selection->n_targets && selection->given[0] == '\0'; i++)
         if (!selection->targets[i].is_learned)
             memcpy(selection->given, selection->targets[i].address, sizeof selection->given);
@@ -295,9 +300,9 @@ static void remember_nodes(const struct selection *selection)
     const json_t *description = selection->description;
     json_decref(selection->port->nodes);
     selection->port->nodes =
-        json_pack("{s:s, s:s, s:s, s:s}", "login_addresses", audit_text(description, "login_addresses"),
-                  "ca_certificates", audit_text(description, "ca_certificates"), "trust_domain",
-                  audit_text(description, "trust_domain"), "preferred", selection->winner->target->endpoint);
+        json_pack("{s:s, s:s, s:s, s:s}", "login_addresses", get_string(description, "login_addresses"),
+                  "ca_certificates", get_string(description, "ca_certificates"), "trust_domain",
+                  get_string(description, "trust_domain"), "preferred", selection->winner->target->endpoint);
 }
 
 static void start_due_probes(struct selection *selection)
@@ -363,8 +368,8 @@ lapse_result login_describe(struct login_endpoint *port, json_t **response, stru
 static void deliver_rotated_token(const struct probe *probe, const struct login_request *request)
 {
     json_t *failure = json_loadb((const char *)probe->received.data, probe->received.len, 0, NULL);
-    if (*audit_text(failure, "refresh_token") != '\0')
-        request->on_rotated(request->arg, audit_text(failure, "refresh_token"));
+    if (*get_string(failure, "refresh_token") != '\0')
+        request->on_rotated(request->arg, get_string(failure, "refresh_token"));
     json_decref(failure);
 }
 
