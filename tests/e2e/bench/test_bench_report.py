@@ -296,7 +296,7 @@ class ReportTest(unittest.TestCase):
             row = rows["production", "leader-killed"]
             row["enforced"] |= {"p50": 102, "p99": 150, "max": 1300}
             row["slowest"]["enforced"]["median"], row["repair"]["enforced"]["median"] = 1200, 99
-            row |= {"targets": {"median": 170}, "result": "fail", "reasons": ["7 wrong denials"]}
+            row |= {"targets": {"median": 170}, "result": "fail", "reasons": ["7 wrong denials"], "disturbed": True}
 
         self.assertEqual(self.publish(change).returncode, 0)
         self.assertRegex(
@@ -307,7 +307,7 @@ class ReportTest(unittest.TestCase):
         )
         page = (self.dir / "docs/reference/performance.md").read_text()
         self.assertIn("| Leader killed | 8.8 / 44 / 1,100 | 102 / 150 / 1,300 |", page.partition("\n## ")[0])
-        self.assertIn("| Leader killed | 1,200 | 170 | 99 | fail |", page)
+        self.assertIn("| Leader killed | 1,200 | 170 | 99 | fail; disturbed |", page)
         self.assertIn('"Leader killed": 7 wrong denials', " ".join(page.split()))
 
     def test_the_comparison_uses_the_same_statistics_for_every_system(self):
