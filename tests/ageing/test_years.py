@@ -2,7 +2,10 @@
 
 After each jump, the backup jobs run, users and enforcement points come and go, and an operator does only what an alert
 or `lapse cluster check` advises. A bystander's access is checked all the time, except from a jump until the agent has
-its next lease."""
+its next lease.
+
+No other program may write much data to the file system of TMPDIR during the test. The nodes would attribute that growth
+to the accelerated time, and report the finding disk_filling."""
 
 import collections
 import concurrent.futures
