@@ -19,6 +19,7 @@ from tests.support import documents
 from tests.support.harness import BUILD, eventually, run
 from tests.support.reader import Reader
 
+VERSIONS = [int(path.parts[-3]) for path in pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb")]
 PRIVATE = """
 set -e
 mount --make-rprivate /
@@ -34,8 +35,8 @@ exec "$@"
 def private_machine():
     """New namespaces, in which the tests run as PID 1."""
     unshare = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    if shutil.which("pg_createcluster") is None or not pathlib.Path("/usr/lib/postgresql/15").exists():
-        raise unittest.SkipTest("PostgreSQL 15 is not installed: install postgresql")
+    if shutil.which("pg_createcluster") is None or not VERSIONS:
+        raise unittest.SkipTest("PostgreSQL is not installed: install postgresql")
     if os.geteuid() != 0 or subprocess.run([*unshare, "true"], stderr=subprocess.DEVNULL).returncode != 0:
         raise unittest.SkipTest("creating the private namespaces requires root (CAP_SYS_ADMIN)")
     with tempfile.TemporaryDirectory(prefix="lapse-tutorial-") as directory:
@@ -52,15 +53,15 @@ HERE = {
     "example.org": "dev.lapse",
     "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf",
 }
-SETTINGS = pathlib.Path("/etc/postgresql/15/main")  # The tutorial uses this path.
 
 
 class TutorialTest(unittest.TestCase):
     def setUp(self):
-        run("pg_createcluster", "15", "main", "--", "--no-sync", "--auth-local=peer")
-        with open(SETTINGS / "postgresql.conf", "a") as file:
+        version = max(VERSIONS)
+        run("pg_createcluster", version, "main", "--", "--no-sync", "--auth-local=peer")
+        with open(f"/etc/postgresql/{version}/main/postgresql.conf", "a") as file:
             file.write("fsync = off\n")
-        run("pg_ctlcluster", "--skip-systemctl-redirect", "15", "main", "start")
+        run("pg_ctlcluster", "--skip-systemctl-redirect", version, "main", "start")
         self.reader = reader = Reader(self, PAGE, port=7400)
         first = "".join(documents.blocks(TUTORIAL, "bash", SECTION))
         for there, here in HERE.items():
