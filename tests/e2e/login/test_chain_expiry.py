@@ -7,7 +7,7 @@ import pytest
 
 from tests.e2e.login.intermediate_ca import IntermediateCluster
 from tests.support.agent import Agent
-from tests.support.harness import LAPSE, LAPSED, Cluster, eventually, free_ports, run, spiffe_id
+from tests.support.harness import FAKETIME, LAPSE, LAPSED, Cluster, eventually, free_ports, run, spiffe_id
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.no_sanitizer
@@ -25,11 +25,13 @@ class ChainCluster(IntermediateCluster):
         self.leaves = {}
 
     def sign_intermediate(self, days):
-        """Returns the intermediate's certificate with another expiry."""
+        """Returns the intermediate's certificate with another expiry. If `days` is negative, it has expired."""
         root = "-CA", self.root / "ca.pem", "-CAkey", self.root / "ca.key"
         request = run("openssl", "req", "-new", "-key", self.dir / "ours/ca.key", "-subj", "/CN=ours").stdout
         extensions = self.dir / "ours/extensions"
-        return run("openssl", "x509", "-req", *root, "-days", days, "-extfile", extensions, input=request).stdout
+        clock = ("env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME={2 * days}d") if days < 0 else ()
+        options = *root, "-days", abs(days), "-extfile", extensions
+        return run(*clock, "openssl", "x509", "-req", *options, input=request).stdout
 
     def install_chain(self, name, days, extra=""):
         certificate = self.pki.files(name)[0]
@@ -106,6 +108,7 @@ class ChainExpiry(unittest.TestCase):
         cluster.install_chain("proxy1", 700)
         self.wait_for_findings()
 
+    @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_an_expired_intermediate_is_named_unless_the_chain_does_not_need_it(self):
         cluster, node = self.cluster, self.cluster.nodes[0]
         for name in "node1", *PORT_SETTINGS:
