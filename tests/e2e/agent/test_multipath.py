@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import json
 import os
+import pathlib
 import signal
 import socket
 import unittest
@@ -34,6 +35,7 @@ class MultipathTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         run("ip", "link", "set", "lo", "up")
+        pathlib.Path("/proc/sys/net/mptcp/enabled").write_text("1")  # Some kernels default to 0 in a new namespace.
         run("ip", "mptcp", "limits", "set", "subflows", "4")
         cls.cluster = cls.enterClassContext(Cluster(nodes=1))
         cls.agent_port, cls.port = free_ports(2)
