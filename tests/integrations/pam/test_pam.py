@@ -950,7 +950,9 @@ Defaults:sys pam_service=lapse-test-account
             return self.receipts(grant)["host1", FAILED]
 
         with self.bystander():
-            self.assertRegex(check("cgroup"), "kept running after the session was closed, including .*(sh|sleep)")
+            self.assertRegex(
+                check("cgroup"), "kept running after the session was closed, including .*(setsid|sh|sleep)"
+            )
         with self.agent_of(*WITHOUT_CGROUPS), self.bystander():
             self.assertIn("left running, because it had no cgroup of its own", check("reaper"))
 
