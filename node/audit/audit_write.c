@@ -292,13 +292,30 @@ static lapse_result load_loss(struct audit *audit, struct lapse_error *error)
     return result;
 }
 
+/* Opening a segment that is not closed needs disk space for SQLite's WAL index, unless another connection already has
+ * that index. The writer therefore connects to these segments while it can use the reserve. Otherwise, a node that
+ * starts on a full disk could neither export nor delete records. The verification reports any failure. */
+static void connect_to_open_segments(struct audit_db *db)
+{
+    struct audit_catalog_segment known = {.first = 0};
+    struct audit_segment *segment;
+    struct lapse_error ignored;
+    while (lapse_is_ok(audit_catalog_next_open(&db->catalog, known.first + 1, &known, &ignored)) &&
+           lapse_is_ok(audit_db_check_file(db, known.first, &known, &ignored)) &&
+           lapse_is_ok(audit_db_segment(db, known.first, &segment, &ignored)))
+        continue;
+    db->damage = (struct audit_damage){0};
+}
+
 static void open_database(struct audit *audit)
 {
     struct audit_writer *writer = &audit->writer;
     struct lapse_error error;
     lapse_result result = audit_db_open(audit->dir, AUDIT_DB_WRITE, audit->segment_records, &writer->db, &error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
+        connect_to_open_segments(writer->db);
         result = load_loss(audit, &error);
+    }
     if (lapse_is_ok(result))
         result = audit_gaps_load(writer->db, &writer->tracker, &error);
     if (lapse_is_ok(result)) {

@@ -670,3 +670,38 @@ Test(audit, a_full_disk_uses_the_reserve_and_recovers_when_space_is_freed)
     expect_eq(umount(node->dir), 0);
     audit_world_free(world);
 }
+
+Test(audit, a_node_that_starts_on_a_full_disk_can_read_an_older_open_segment)
+{
+    struct audit_world *world = world_with(2100);
+    struct audit_node *node = &world->nodes[0];
+    struct audit_job job;
+    char command[128];
+    if (!mount_small(node->dir)) {
+        audit_world_free(world);
+        unit_skip("no mount namespaces here");
+    }
+    /* The disk counts as full, because it has less than three times the reserve. No segment is closed. */
+    world->reserve_bytes = 16 * 1024 * 1024;
+    audit_node_start(world, 0, 0);
+    AUDIT_EVENTUALLY(audit_now(node).full);
+    audit_node_deliver(node, 2100);
+    AUDIT_EVENTUALLY(has_all(node, 2100));
+    audit_node_stop(node);
+    expect_eq(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE NOT is_closed"), 3);
+    (void)snprintf(command, sizeof command, "rm -f %s/audit/*-shm", node->dir);
+    expect_eq(system(command), 0);
+    fill_disk(node->dir);
+    audit_node_start(world, 0, 2100);
+    AUDIT_EVENTUALLY(has_all(node, 2100));
+    fill_disk(node->dir);
+    audit_job_init(&job, AUDIT_QUERY);
+    job.page = 100;
+    job.up_to = 100;
+    audit_node_run_job(node, &job);
+    expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
+    audit_job_clear(&job);
+    audit_node_stop(node);
+    expect_eq(umount(node->dir), 0);
+    audit_world_free(world);
+}
