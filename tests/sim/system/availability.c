@@ -40,8 +40,8 @@ static int64_t scheduled_start_ms; /* 0 if no grant is scheduled. */
 static int64_t envelope_exceeded_us[POINTS_MAX];
 /* When each enforcement point was last outside the envelope, or 0 if it never was. */
 static int64_t last_outage_us[POINTS_MAX];
-/* When each enforcement point lost the node that was sending its snapshot, or 0. */
-static int64_t snapshot_lost_us[POINTS_MAX];
+/* When each enforcement point last lost the node that was sending its snapshot, or regained the network, or 0. */
+static int64_t snapshot_disrupted_us[POINTS_MAX];
 
 bool availability_has_profile(void)
 {
@@ -215,7 +215,7 @@ static void record_lost_snapshots(const struct cluster_node *node)
         const struct instance *instance = world.points[i].instance;
         if (instance_has_guard(instance) && instance->guard->staging != NULL &&
             slice_starts_with(slice_str(instance->guard->endpoint), slice_str(node->host->name)))
-            snapshot_lost_us[i] = sim_now_us();
+            snapshot_disrupted_us[i] = sim_now_us();
     }
 }
 
@@ -290,8 +290,10 @@ static void interrupt_network(void *unused)
     thread_sleep(duration_us);
     sim_trace("restores the network");
     network_partition_all(NULL, -1);
-    for (uint32_t i = 0; i < n_points; i++)
+    for (uint32_t i = 0; i < n_points; i++) {
         network_partition_all(world.points[i].host, -1);
+        snapshot_disrupted_us[i] = sim_now_us();
+    }
 }
 
 void availability_run(void *unused)
@@ -400,7 +402,7 @@ void availability_check(const struct instance *instance)
     if (faults_occurred(ALL_FAULTS, instance->point, sim_now_us(), FOREVER))
         oracle_count(COUNT_AVAILABLE_IN_FAULT);
     if (instance->lease_seen_us == 0) {
-        const int64_t since_us = max_i64(instance->started_us, snapshot_lost_us[instance->point - world.points]);
+        const int64_t since_us = max_i64(instance->started_us, snapshot_disrupted_us[instance->point - world.points]);
         if (sim_now_us() - since_us > get_recovery_us(instance) && !instance_is_deciding(instance))
             oracle_report(AVAILABLE, "%s has not become ready", id);
         else if (availability_has_profile() && history_has_lease_expiry(instance->guard->instance))
