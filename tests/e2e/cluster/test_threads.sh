@@ -31,9 +31,9 @@ export TSAN_OPTIONS=log_path=$threads/race:exitcode=0
 LAPSE_INTEGRATIONS_BUILD=$threads setarch -R /usr/bin/python3 -u -m pytest -v "$floods"
 setarch -R "$root/build/bench/lapse-bench" points --program "$threads/node/lapsed" \
   --points 60 --lease 6s --writes 30 --duration 5s --node-flag=--limits-edge-threads=2
-# ThreadSanitizer does not track libuv's close, Lapse's openat or opendir, so it mistakes a reused descriptor number for the same file.
+# ThreadSanitizer does not track libuv's close, openat, opendir or mkostemp, so it mistakes a reused descriptor number for the same file.
 # A suppression of the disk functions would also hide races on their buffers, so only the reports about descriptors are omitted.
 races=$(find "$threads" -maxdepth 1 -name 'race.*' -exec cat {} + | sed '/^ThreadSanitizer: reported /d' |
-  awk -v RS='==================\n' 'NF && !(/Location is file descriptor/ && /disk_posix\.c|#0 closedir/)')
+  awk -v RS='==================\n' 'NF && !(/Location is file descriptor/ && /(disk_posix|replace_file)\.c|#0 closedir/)')
 [ -z "$races" ] || { echo "$races"; die "ThreadSanitizer has found the above"; }
 say "no data race was found"
