@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/thread.h"
 #include "net/grpc/grpc_server.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
@@ -536,7 +537,7 @@ static struct fake_node *start_node(struct fake_cluster *cluster, uint16_t port,
     CHECK(cluster->n_nodes < ARRAY_LEN(cluster->nodes));
     cluster->nodes[cluster->n_nodes++] = node;
     pthread_mutex_unlock(&cluster->lock);
-    CHECK(pthread_create(&node->thread, NULL, node_main, node) == 0);
+    CHECK(thread_start(&node->thread, node_main, node) == 0); /* This blocks SIGPIPE. */
     return node;
 }
 
