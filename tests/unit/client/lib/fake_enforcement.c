@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/thread.h"
 #include "base/wire.h"
 #include "net/grpc/grpc_server.h"
 #include "net/pki/recovery_key.h"
@@ -781,7 +782,7 @@ static struct fake_edge_node *start_node(struct fake_edge *edge, uint16_t port, 
     CHECK(edge->n_nodes < ARRAY_LEN(edge->nodes));
     edge->nodes[edge->n_nodes++] = node;
     pthread_mutex_unlock(&edge->lock);
-    CHECK(pthread_create(&node->thread, NULL, node_main, node) == 0);
+    CHECK(thread_start(&node->thread, node_main, node) == 0); /* This blocks SIGPIPE. */
     return node;
 }
 
