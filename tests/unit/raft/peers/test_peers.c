@@ -409,7 +409,8 @@ Test(peers, each_process_exit_is_detected_once)
         struct peers_options options = {2, "lab-1", "127.0.0.1", port, 0, 50, 7};
         struct tls_identity *identity = fixture_identity(dir, "n2");
         nodes[2] = (struct node){.id = 2};
-        expect(lapse_is_ok(peers_start(&loop, &options, identity, &handler, &nodes[2], &nodes[2].peers, &error)));
+        expect(lapse_is_ok(peers_start(&loop, &options, identity, &handler, &nodes[2], &nodes[2].peers, &error)), "%s",
+               error.message);
         tls_identity_unref(identity);
     }
 }
