@@ -19,9 +19,10 @@
 #include "tests/unit/unit.h"
 
 #define LONG_MS 60000 /* A timeout that is longer than any test runs, so that it never affects a result. */
+#define SHORT_BACKOFF_MS 50
 
 static struct lapse_client *connect_on(struct client_thread *thread, struct fake_cluster *cluster,
-                                       const char *endpoints, uint32_t connect_timeout_ms)
+                                       const char *endpoints, uint32_t connect_timeout_ms, uint32_t backoff_max_ms)
 {
     struct tls_files files = fixture_files(cluster->pki, "dev1");
     struct lapse_client_options options = {.endpoints = endpoints,
@@ -29,7 +30,7 @@ static struct lapse_client *connect_on(struct client_thread *thread, struct fake
                                            .key = files.key,
                                            .ca_file = files.ca_file,
                                            .connect_timeout_ms = connect_timeout_ms,
-                                           .backoff_max_ms = 50};
+                                           .backoff_max_ms = backoff_max_ms};
     struct lapse_client *client = NULL;
     struct lapse_error error = {0};
     expect(lapse_is_ok(client_new_on(thread, &options, &client, &error)), "%s", error.message);
@@ -40,7 +41,7 @@ static struct lapse_client *connect_on(struct client_thread *thread, struct fake
  * timeout, and a busy machine exceeds the default delay. */
 static struct lapse_client *connect_to(struct fake_cluster *cluster, const char *endpoints)
 {
-    return connect_on(NULL, cluster, endpoints, 10 * LONG_MS);
+    return connect_on(NULL, cluster, endpoints, 10 * LONG_MS, SHORT_BACKOFF_MS);
 }
 
 static void wait_for(bool (*condition)(void *arg), void *arg)
@@ -91,9 +92,9 @@ Test(client, clients_that_share_a_thread_start_and_stop_independently)
     struct lapse_error error;
     fake_node_start(cluster, 0);
     expect(lapse_is_ok(client_thread_new(&thread, &error)));
-    struct lapse_client *staying = connect_on(thread, cluster, fake_endpoints(cluster), 0);
+    struct lapse_client *staying = connect_on(thread, cluster, fake_endpoints(cluster), 0, SHORT_BACKOFF_MS);
     for (int i = 0; i < 10; i++) {
-        struct lapse_client *passing = connect_on(thread, cluster, fake_endpoints(cluster), 0);
+        struct lapse_client *passing = connect_on(thread, cluster, fake_endpoints(cluster), 0, SHORT_BACKOFF_MS);
         if (i % 2 == 0)
             expect_eq(revoke_now(passing, LONG_MS, &error), LAPSE_OK);
         lapse_client_free(passing);
@@ -434,6 +435,8 @@ Test(client, a_call_fails_over_when_a_node_is_unavailable)
     fake_cluster_free(cluster);
 }
 
+/* The client has the default backoff. Each round of attempts may open a standby connection, which blocks the slow node
+ * for 200 ms. With a short backoff, connections could arrive faster than that node accepts them. */
 static void expect_call_reaches_slow_node(uint32_t connect_timeout_ms)
 {
     static const enum fake_mode failing[] = {FAKE_UNAVAILABLE, FAKE_HANGS_UP};
@@ -442,7 +445,7 @@ static void expect_call_reaches_slow_node(uint32_t connect_timeout_ms)
         struct lapse_error error;
         fake_node_set_mode(fake_node_start(cluster, 0), failing[i]);
         fake_node_set_mode(fake_node_start_second(cluster), FAKE_ACCEPTS_SLOWLY);
-        struct lapse_client *client = connect_on(NULL, cluster, fake_endpoints(cluster), connect_timeout_ms);
+        struct lapse_client *client = connect_on(NULL, cluster, fake_endpoints(cluster), connect_timeout_ms, 0);
         expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
         lapse_client_free(client);
         fake_cluster_free(cluster);
