@@ -18,6 +18,7 @@
 #include "proto/model.h"
 #include "tests/unit/watch_event.h"
 #include "tests/unit/net/tls_fixture.h"
+#include "tests/unit/net/reserved_port.h"
 
 /* A message or action for all streams of a node. */
 struct errand {
@@ -774,10 +775,10 @@ static struct fake_edge_node *start_node(struct fake_edge *edge, uint16_t port, 
     CHECK(uv_loop_init(&node->loop) == 0 && uv_async_init(&node->loop, &node->wake, on_wake) == 0);
     node->wake.data = node;
     node->identity = fixture_identity(edge->pki, certificate);
-    expect(lapse_is_ok(tls_listen(&node->loop, "127.0.0.1", port, TLS_PORT_ALONE, node->identity, &options, on_accept,
-                                  node, &node->listener, &error)),
+    node->port = port != 0 ? port : reserve_port();
+    expect(lapse_is_ok(tls_listen(&node->loop, "127.0.0.1", node->port, TLS_PORT_ALONE, node->identity, &options,
+                                  on_accept, node, &node->listener, &error)),
            "%s", error.message);
-    node->port = tls_listener_port(node->listener);
     pthread_mutex_lock(&edge->lock);
     CHECK(edge->n_nodes < ARRAY_LEN(edge->nodes));
     edge->nodes[edge->n_nodes++] = node;

@@ -13,6 +13,7 @@
 #include "proto/api/encode.h"
 #include "tests/unit/watch_event.h"
 #include "tests/unit/net/tls_fixture.h"
+#include "tests/unit/net/reserved_port.h"
 
 struct watch {
     TAILQ_ENTRY(watch) entry;
@@ -529,10 +530,10 @@ static struct fake_node *start_node(struct fake_cluster *cluster, uint16_t port,
     CHECK(uv_async_init(&node->loop, &node->wake, on_wake) == 0);
     node->wake.data = node;
     expect(lapse_is_ok(tls_identity_load(&files, &node->identity, &error)), "%s", error.message);
-    expect(lapse_is_ok(tls_listen(&node->loop, "127.0.0.1", port, TLS_PORT_ALONE, node->identity, &options, on_accept,
-                                  node, &node->listener, &error)),
+    node->port = port != 0 ? port : reserve_port();
+    expect(lapse_is_ok(tls_listen(&node->loop, "127.0.0.1", node->port, TLS_PORT_ALONE, node->identity, &options,
+                                  on_accept, node, &node->listener, &error)),
            "%s", error.message);
-    node->port = tls_listener_port(node->listener);
     pthread_mutex_lock(&cluster->lock);
     CHECK(cluster->n_nodes < ARRAY_LEN(cluster->nodes));
     cluster->nodes[cluster->n_nodes++] = node;

@@ -5,6 +5,7 @@
 #include "net/limits.h"
 #include "net/tls/limits.h"
 #include "tests/unit/net/tls_harness.h"
+#include "tests/unit/net/reserved_port.h"
 
 TestSuite(tls, .init = set_up, .fini = tear_down, .timeout = TEST_TIMEOUT_S);
 
@@ -42,12 +43,7 @@ Test(tls, a_name_is_resolved_and_its_addresses_are_tried)
 Test(tls, a_closed_port_is_unavailable)
 {
     struct end client = {0};
-    listen_as("node", NULL);
-    uint16_t port = tls_listener_port(listener);
-    tls_listener_close(listener, NULL, NULL);
-    listener = NULL;
-    (void)uv_run(&loop, UV_RUN_DEFAULT);
-    connect_to(port, "user", NULL, &client);
+    connect_to(reserve_port(), "user", NULL, &client);
     RUN_UNTIL(client.closed);
     expect_eq(client.why.code, LAPSE_UNAVAILABLE);
     expect_not_null(strstr(client.why.message, "connection refused"), "%s", client.why.message);

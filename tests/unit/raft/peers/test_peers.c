@@ -6,6 +6,7 @@
 #include "raft/peers/peers.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/net/reserved_port.h"
 
 #define NODES 3
 
@@ -130,7 +131,7 @@ static const struct peers_handler handler = {.on_frame = on_frame,
 static void start_as(struct node *node, uint64_t id, const char *certificate, const char *cluster, size_t queue_max)
 {
     struct lapse_error error = {0};
-    struct peers_options options = {id, cluster, "127.0.0.1", 0, queue_max, 50, 7};
+    struct peers_options options = {id, cluster, "127.0.0.1", reserve_port(), queue_max, 50, 7};
     struct tls_identity *identity = fixture_identity(dir, certificate);
     *node = (struct node){.id = id};
     expect(lapse_is_ok(peers_start(&loop, &options, identity, &handler, node, &node->peers, &error)), "%s",
