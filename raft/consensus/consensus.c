@@ -78,6 +78,14 @@ uint64_t consensus_leader(const struct consensus *core)
     return core->raft.state == RAFT_FOLLOWER ? core->raft.follower_state.current_leader.id : 0;
 }
 
+void consensus_forget_leader(struct consensus *core)
+{
+    CHECK(core->raft.state == RAFT_FOLLOWER);
+    raft_free(core->raft.follower_state.current_leader.address);
+    core->raft.follower_state.current_leader.address = NULL;
+    core->raft.follower_state.current_leader.id = 0;
+}
+
 uint64_t consensus_commit(const struct consensus *core)
 {
     return core->commit;

@@ -101,9 +101,7 @@ bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id)
     early->booked_ms = (early->booked_ms > now_ms ? early->booked_ms : now_ms) + election_ms;
     early->begun = false;
     early->hints.taken++;
-    raft_free(core->raft.follower_state.current_leader.address);
-    core->raft.follower_state.current_leader.address = NULL;
-    core->raft.follower_state.current_leader.id = 0;
+    consensus_forget_leader(core);
     core->raft.election_timer_start = (raft_time)now_ms;
     early->delay_ms = FIRST_DELAY_MS + count_lower_voters(core, id) * early->spread_ms;
     set_timeout(core, early->delay_ms);

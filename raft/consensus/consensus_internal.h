@@ -95,6 +95,8 @@ lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_e
 lapse_result consensus_commit_configuration(struct consensus *core, int64_t now_ms,
                                             struct lapse_error *error) LAPSE_MUST_USE;
 bool consensus_is_sole_voter(const struct members *members, uint64_t id);
+/* Clears a follower's known leader, so that libraft grants votes. The next message from a leader sets it again. */
+void consensus_forget_leader(struct consensus *core);
 /* Validates an encoded configuration and converts it to libraft's form. */
 lapse_result consensus_load_configuration(struct slice bytes, struct raft_configuration *configuration,
                                           struct lapse_error *error) LAPSE_MUST_USE;

@@ -491,6 +491,16 @@ Test(libraft, fault_a_spare_grants_no_vote)
     teardown();
 }
 
+Test(libraft, fault_a_spare_keeps_its_leader_after_the_election_timeout)
+{
+    start_core(3, 2);
+    raft.configuration.servers[0].role = RAFT_SPARE;
+    expect_eq(deliver_entries(1, 2, NULL, 0, 0), 0);
+    expect(time_out() == 0 && raft.state == RAFT_FOLLOWER);
+    expect_eq(raft.follower_state.current_leader.id, 2);
+    teardown();
+}
+
 Test(libraft, fault_a_late_pre_vote_deposes_a_leader)
 {
     start_core(3, 1);

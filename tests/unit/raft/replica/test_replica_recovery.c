@@ -2,6 +2,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "raft/limits.h"
+#include "raft/peers/message.h"
 #include "store/operations/limits.h"
 #include "store/state/limits.h"
 #include "tests/sim/virtual_disk.h"
@@ -207,10 +209,11 @@ Test(replica, a_new_node_is_added_catches_up_and_votes)
     fixture_free(fixture);
 }
 
-Test(replica, a_second_node_that_has_missed_its_promotion_still_elects_the_first)
+/* Returns a cluster whose only voter has just appended the promotion of the second node. */
+static struct fixture *begin_promotion_of_second_node(void)
 {
     struct fixture *fixture = fixture_new(2, 1);
-    struct fixture_node *first = &fixture->nodes[0], *second = &fixture->nodes[1];
+    struct fixture_node *first = &fixture->nodes[0];
     struct lapse_error error;
     fixture->way_us = 2000;
     fixture_start_all(fixture);
@@ -220,6 +223,13 @@ Test(replica, a_second_node_that_has_missed_its_promotion_still_elects_the_first
     expect(lapse_is_ok(replica_promote(first->replica, 2, &error)), "%s", error.message);
     while (first->n_voters == 1)
         fixture_run(fixture, 1);
+    return fixture;
+}
+
+Test(replica, a_second_node_that_has_missed_its_promotion_still_elects_the_first)
+{
+    struct fixture *fixture = begin_promotion_of_second_node();
+    struct fixture_node *first = &fixture->nodes[0], *second = &fixture->nodes[1];
     second->cut_off = true;
     fixture_run(fixture, 3000);
     expect_neq(fixture_status(first).state, REPLICA_LEADER);
@@ -228,6 +238,42 @@ Test(replica, a_second_node_that_has_missed_its_promotion_still_elects_the_first
     second->cut_off = false;
     fixture_run(fixture, 3000);
     expect_eq(fixture_status(first).state, REPLICA_LEADER);
+    expect_eq(second->n_voters, 2);
+    fixture_free(fixture);
+}
+
+/* Delivers a frame without content from node 1. An APPEND is a heartbeat that node 1 sent as the leader of `term`. */
+static void deliver_empty_frame(struct fixture_node *to, enum message_type type, uint64_t term)
+{
+    const struct message message = {
+        .type = type, .envelope = {.term = term, .leading = type == MESSAGE_APPEND, .incarnation = 1, .stamp = 1}};
+    struct lapse_error error;
+    struct buf frame;
+    buf_init(&frame, LIMIT_PEER_FRAME);
+    expect(lapse_is_ok(frame_encode(&message, &frame)));
+    expect(lapse_is_ok(replica_receive(to->replica, 1, buf_slice(&frame), &error)), "%s", error.message);
+    buf_free(&frame);
+}
+
+Test(replica, a_second_node_that_has_missed_its_promotion_votes_for_a_former_leader_that_is_never_silent)
+{
+    struct fixture *fixture = begin_promotion_of_second_node();
+    struct fixture_node *first = &fixture->nodes[0], *second = &fixture->nodes[1];
+    const uint64_t term = fixture_status(first).term;
+    second->cut_off = true;
+    while (fixture_status(first).state == REPLICA_LEADER)
+        fixture_run(fixture, 1);
+    second->cut_off = false;
+    deliver_empty_frame(second, MESSAGE_APPEND, term);
+    expect_eq(second->n_voters, 1);
+    expect_eq(fixture_status(second).leader, first->id);
+
+    for (int ms = 0; ms < 3000 && fixture_status(first).state != REPLICA_LEADER; ms += 10) {
+        deliver_empty_frame(second, MESSAGE_PROBE, term);
+        fixture_run(fixture, 10);
+    }
+    expect_eq(fixture_status(first).state, REPLICA_LEADER);
+    fixture_run(fixture, 100);
     expect_eq(second->n_voters, 2);
     fixture_free(fixture);
 }
