@@ -153,5 +153,7 @@ lapse_result node_health_check_change(const struct node_health *health, enum via
     if (!lapse_is_ok(result) ||
         viability_serves(evidence, viability_describe(action, evidence->voters, view.self, target), &cause))
         return result;
+    if (action == VIABILITY_REMOVE && target == view.self && __builtin_popcount(evidence->voters) == 2)
+        (void)lapse_fail(&cause, code, "it has too few other voters. Run `lapse cluster transfer` first");
     return refuse_change(action, id, code, &cause, error);
 }

@@ -101,7 +101,8 @@ class Model:
             case "sigterm":
                 return any(self.serves(voters, {0}, {node}) for node in voters)
             case "remove-node":
-                return self.serves(voters - {target}, (), leaders)
+                # The other voters may never receive the entry with which the leader removes itself.
+                return self.serves(voters if target == 0 else voters - {target}, {target}, leaders)
             case "set-address":
                 return self.serves(voters, {target}, leaders)
             case "transfer":
@@ -118,7 +119,6 @@ class Model:
             or self.having("replaying") - self.voters  # A new node has no log to replay.
             or (self.tolerance(self.voters) < 0 and case.command not in ("status", "check"))  # There is no quorum.
             or (case.command == "sigterm" and not self.is_harmless())  # A signal cannot be refused.
-            or case == ("remove-node", "client_port", 2, "leader")  # Only the gate tests client ports.
         )
 
 

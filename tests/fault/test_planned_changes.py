@@ -16,8 +16,10 @@ SAMPLE = [
 # These results depend on more than two dimensions.
 BOUNDARIES = [
     Case("add-node", "only_leader", 3, "faulty"),
+    Case("remove-node", "dead", 4, "leader"),
     Case("remove-node", "dead+hung", 5, "faulty"),
     Case("remove-node", "hung", 2, "faulty"),
+    Case("remove-node", "none", 2, "leader"),
     Case("set-address", "dead", 3, "faulty"),
     Case("sigterm", "only_leader", 5, "leader"),
     Case("status", "dead", 4, "all"),
