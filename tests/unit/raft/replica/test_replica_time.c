@@ -253,6 +253,41 @@ static int64_t time_by_leader(struct fixture *fixture)
     return read.time_ms;
 }
 
+Test(replica, a_new_cluster_takes_the_median_of_unsynchronized_wall_clocks)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    set_walls(fixture, false);
+    fixture->nodes[0].wall_offset_ms = 7200000;
+    fixture->nodes[2].wall_offset_ms = -7200000;
+    fixture_start_all(fixture);
+    expect_lt(llabs(time_by_leader(fixture) - FIXTURE_WALL_MS), 60000);
+    expect(!is_unverified(fixture));
+    fixture_free(fixture);
+}
+
+Test(replica, a_cold_start_ignores_the_unsynchronized_wall_clock_of_a_voter_that_has_never_run)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    struct fixture_node *first = &fixture->nodes[0], *second = &fixture->nodes[1], *late = &fixture->nodes[2];
+    fixture_start(first);
+    fixture_start(second);
+    fixture_fill(fixture_leader(fixture), 3, 1);
+    fixture_kill(first);
+    fixture_kill(second);
+    late->wall_is_unset = true;
+    late->wall_offset_ms = 7200000;
+    fixture_start(first);
+    fixture_start(late);
+    fixture_run(fixture, 2000);
+    expect(is_unverified(fixture));
+
+    fixture_start(second);
+    fixture_run(fixture, 1000);
+    expect(!is_unverified(fixture));
+    expect_lt(time_by_leader(fixture), FIXTURE_WALL_MS + 60000);
+    fixture_free(fixture);
+}
+
 /* Reboots all machines 20 s later with unsynchronized clocks. Such clocks are ignored for the first minute, so cluster
  * time is unverified. */
 static void reboot_with_unverified_time(struct fixture *fixture)
