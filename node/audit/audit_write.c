@@ -300,10 +300,11 @@ static void connect_to_open_segments(struct audit_db *db)
     struct audit_catalog_segment known = {.first = 0};
     struct audit_segment *segment;
     struct lapse_error ignored;
-    while (lapse_is_ok(audit_catalog_next_open(&db->catalog, known.first + 1, &known, &ignored)) &&
+    uint32_t left = AUDIT_DB_OPEN - 1; /* The connection to the newest segment must stay open. */
+    while (left > 0 && lapse_is_ok(audit_catalog_next_open(&db->catalog, known.first + 1, &known, &ignored)) &&
            lapse_is_ok(audit_db_check_file(db, known.first, &known, &ignored)) &&
            lapse_is_ok(audit_db_segment(db, known.first, &segment, &ignored)))
-        continue;
+        left--;
     db->damage = (struct audit_damage){0};
 }
 
@@ -312,13 +313,12 @@ static void open_database(struct audit *audit)
     struct audit_writer *writer = &audit->writer;
     struct lapse_error error;
     lapse_result result = audit_db_open(audit->dir, AUDIT_DB_WRITE, audit->segment_records, &writer->db, &error);
-    if (lapse_is_ok(result)) {
-        connect_to_open_segments(writer->db);
+    if (lapse_is_ok(result))
         result = load_loss(audit, &error);
-    }
     if (lapse_is_ok(result))
         result = audit_gaps_load(writer->db, &writer->tracker, &error);
     if (lapse_is_ok(result)) {
+        connect_to_open_segments(writer->db);
         audit_verify_begin(writer);
         if (writer->core_position.revision > 0) /* If files were lost, the earlier records must be fetched. */
             audit_requeue_position(audit);
