@@ -110,9 +110,10 @@ class TutorialTest(unittest.TestCase):
 
     def install(self):
         reader = self.reader
+        reader.run_command("useradd")
+        reader.run_command("runuser -u postgres -- psql <<")
+        reader.values["HBA"] = reader.shell("operator", reader.take("HBA=") + '; echo "$HBA"').splitlines()[0]
         for command in (
-            "useradd",
-            "runuser -u postgres -- psql <<",
             "cat >>",
             "cat -",
             "cp",
