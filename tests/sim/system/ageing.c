@@ -278,8 +278,10 @@ void ageing_check_retention(struct lapse_client *operator)
         (void)commands_revoke(operator, grant);
     const uint64_t revision = history_revision();
     int64_t deadline_us = sim_now_us() + SETTLE_US;
+    /* One ping can precede the minute between two forwarded confirmations, and one follows it. Together they take less
+     * than a lease. */
     for (; find_unconfirmed(await_leader_store(), revision, &point); thread_sleep(SECOND))
-        if (sim_now_us() > deadline_us)
+        if (sim_now_us() > deadline_us + point.lease_ms * MILLISECOND)
             oracle_report(RETENTION, "the idle point %.*s has not confirmed revision %" PRIu64, (int)point.id.len,
                           (const char *)point.id.data, revision);
     if (!skip_time(&retention))
