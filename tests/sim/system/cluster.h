@@ -20,6 +20,7 @@ struct cluster_node {
     struct core *core;       /* Valid only while `node` is not NULL. */
     /* The context of the latest process. It is already set while the node replays its log. */
     const struct core_context *context;
+    uint32_t leader_boots;  /* The host's number of reboots when the node last learned of a leader. */
     bool has_known_leader;  /* The latest process has learned of a leader since it started. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
 };

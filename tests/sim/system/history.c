@@ -250,20 +250,24 @@ WRAP(void, audit_feed_on_event, (struct audit_feed * feed, const struct store_ev
 }
 
 /* Extends the oracle's deadlines if a majority has restarted since it last had a leader. A new leader may then continue
- * from a saved clock, and cluster time falls behind by the drift between the nodes since that clock was saved (G3 in
- * docs/guarantees.md). */
+ * from a saved clock, and cluster time falls behind by the drift between the nodes since that clock was saved. If a
+ * majority has rebooted, the leader may instead use the wall clocks, and lose an offset that was too small to be
+ * recorded (G3 in docs/guarantees.md). */
 static void allow_for_saved_clocks(void)
 {
-    uint32_t restarted = 0;
+    const int64_t unrecorded_offset_us = 250 * MILLISECOND;
+    uint32_t restarted = 0, rebooted = 0;
     int32_t slowest_ppm = INT32_MAX, fastest_ppm = INT32_MIN;
     for (const struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++) {
         restarted += !node->has_known_leader;
+        rebooted += node->host->boots != node->leader_boots;
         slowest_ppm = (int32_t)min_i64(slowest_ppm, node->host->drift_ppm);
         fastest_ppm = (int32_t)max_i64(fastest_ppm, node->host->drift_ppm);
     }
     if (restarted < cluster.quorum)
         return;
-    const int64_t late_us = sim_now_us() * (fastest_ppm - slowest_ppm) / 1000000;
+    const int64_t drift_us = sim_now_us() * (fastest_ppm - slowest_ppm) / 1000000;
+    const int64_t late_us = drift_us + (rebooted >= cluster.quorum ? unrecorded_offset_us : 0);
     for (uint32_t i = 0; i < world.n_grants; i++)
         world.grants[i]->deadline_us += late_us;
 }
@@ -274,8 +278,12 @@ WRAP(void, leases_on_leadership, (struct leases * leases, enum replica_state sta
         history.elected_us = sim_now_us();
         allow_for_saved_clocks();
     }
-    for (struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++)
-        node->has_known_leader |= leader != 0 && node->host == process_current()->host;
+    for (struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++) {
+        if (leader != 0 && node->host == process_current()->host) {
+            node->has_known_leader = true;
+            node->leader_boots = node->host->boots;
+        }
+    }
     __real_leases_on_leadership(leases, state, leader, term);
 }
 
