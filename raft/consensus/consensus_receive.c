@@ -118,6 +118,10 @@ static lapse_result receive_append_result(struct consensus *core, int64_t now_ms
     uint64_t match = consensus_match(core, from), rejected = message->append_result.rejected;
     if (rejected > 0 && (message->append_result.index < match || rejected <= match))
         return lapse_ok();
+    /* libraft: sends TIMEOUT_NOW only once, at the target's first acknowledgement. The target ignores it while it is
+     * persisting later entries, and writes would then wait until the transfer times out. Make libraft send it again. */
+    if (from == core->raft.leader_state.transferee)
+        core->raft.leader_state.transferring = false;
     struct raft_update update;
     struct raft_message result = {.type = RAFT_APPEND_ENTRIES_RESULT,
                                   .server_id = from,

@@ -80,6 +80,22 @@ Test(election, a_busy_leader_with_slow_followers_does_not_step_down)
     fixture_free(fixture);
 }
 
+Test(election, a_transfer_succeeds_while_its_target_is_persisting_entries)
+{
+    static struct fixture_write writes[40];
+    for (uint32_t busy_ms = 1; busy_ms <= ARRAY_LEN(writes); busy_ms++) {
+        struct fixture *fixture = three();
+        struct fixture_node *old = fixture_leader(fixture), *target = fixture_follower(fixture);
+        for (uint32_t i = 0; i < fixture->n; i++)
+            fixture->nodes[i].sync_us = 5000;
+        write_steadily(old, writes, busy_ms);
+        expect(lapse_is_ok(replica_transfer(old->replica, target->id, NULL)));
+        fixture_run(fixture, 100);
+        expect_eq(fixture_status(target).state, REPLICA_LEADER, "after %u ms of writes", busy_ms);
+        fixture_free(fixture);
+    }
+}
+
 Test(election, a_node_reads_the_waiting_frames_before_it_times_out_after_its_own_pause)
 {
     struct fixture *fixture = fixture_new(3, 3);

@@ -598,6 +598,21 @@ static int deliver_append_result(raft_id from, raft_index rejected, raft_index l
     return receive_message(result);
 }
 
+Test(libraft, fault_a_transfer_begins_before_its_target_has_all_entries)
+{
+    start_core(3, 2);
+    become_leader();
+    raft_free(raft.barrier.batch);
+    expect_eq(step_core((struct raft_event){.type = RAFT_TRANSFER, .transfer.server_id = 2}), 0);
+    expect(!raft.leader_state.transferring);
+    expect_eq(deliver_append_result(2, 0, 1), 0);
+    expect(raft.leader_state.transferring && update.messages.batch[0].type == RAFT_TIMEOUT_NOW);
+    raft.leader_state.transferring = false;
+    expect_eq(deliver_append_result(2, 0, 2), 0);
+    expect(update.messages.n > 0 && update.messages.batch[0].type == RAFT_TIMEOUT_NOW);
+    teardown();
+}
+
 Test(libraft, fault_a_leader_accepts_a_retracted_acknowledgement)
 {
     raft_index match;
