@@ -235,7 +235,9 @@ class SessionRoles(ProxyCase):
         invalid = proxy.conninfo("write", person="dev2") + " options=-cwork_mem=0"
         for _ in range(3):
             self.assertIn("work_mem", run("psql", "-Xc", "", invalid, check=False).stderr)
-        self.assertEqual(self.roles("rolcanlogin"), set())
+        # A failed login starts a readiness probe, whose own role may still have LOGIN.
+        enabled, probe = self.roles("rolcanlogin"), r"user=(\S+) database=\S+ application_name=lapse proxy: readiness"
+        eventually(f"{enabled} belong to probes", lambda: enabled <= set(re.findall(probe, self.server.log())))
 
         def has_only(*roles):
             last = proxy.psql("write", "select session_user", person="dev2").stdout.strip()
