@@ -22,7 +22,8 @@ foreach directory : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client'] 
 endforeach
 # These files take the longest, so they start first.
 slow_files = ['test_link_near', 'test_link_budget', 'test_guard', 'test_guard_exposures', 'test_guard_sessions', 'test_audit',
-  'test_audit_hostile', 'test_audit_damage', 'test_audit_query', 'test_barriers', 'test_client', 'test_point']
+  'test_audit_hostile', 'test_audit_damage', 'test_audit_query', 'test_barriers', 'test_client', 'test_point', 'test_revocation_copy',
+  'test_watch', 'test_guard_moves', 'test_guard_shares', 'test_audit_power_loss', 'test_audit_heads']
 foreach name, what : unit_programs
   program = executable('test-' + name, what[0], dependencies: [what[1], unit_dep], c_args: what.get(2, []),
       # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.
