@@ -90,7 +90,7 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
     /* libraft: refuses votes while it has a leader, and a non-voter keeps its leader after the election timeout. A
      * request for a later term proves that its sender is no longer the leader of the current term. */
     if (role != RAFT_VOTER && consensus_leader(core) == from && message->vote_request.term > consensus_term(core) &&
-        core->raft.state == RAFT_FOLLOWER && !consensus_installing(core))
+        !consensus_installing(core))
         consensus_forget_leader(core);
     self->role = RAFT_VOTER;
     lapse_result result = consensus_deliver(core, now_ms, &request, &update, "a vote request", error);
