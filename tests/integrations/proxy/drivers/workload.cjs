@@ -34,8 +34,10 @@ async function main(connectionString) {
   // The server's notice shows that the statement is running.
   const sleeping = client.query("DO $$ BEGIN RAISE NOTICE 'started'; PERFORM pg_sleep(600); END $$");
   await once(client, 'notice');
-  new Client({ host: client.host, port: client.port }).cancel(client, client.activeQuery);
-  results.cancelled = await sleeping.catch((error) => error.code);
+  const canceller = new Client({ host: client.host, port: client.port });
+  canceller.cancel(client, client.activeQuery);
+  // PostgreSQL signals the backend twice. Until it closes this connection, it can still cancel the next statement.
+  [results.cancelled] = await Promise.all([sleeping.catch((error) => error.code), once(canceller.connection, 'end')]);
   results.rows = (await client.query('SELECT count(*)::int AS n FROM t')).rows[0].n;
 
   await Promise.all([client.end(), pool.end()]);
