@@ -198,6 +198,7 @@ void cluster_clock_begin_leading(struct cluster_clock *clock, uint64_t term, int
     clock->led_term = term;
     clock->offset = CLOCK_NONE;
     clock->led_since_us = boot_us;
+    clock->majority_since_us = INT64_MAX;
     if (clock->is_unverified)
         clock->current.upper = clock->previous.upper = clock->ceiling_us = CLOCK_NONE;
     clock->is_unverified = false;
@@ -339,12 +340,15 @@ enum clock_walls cluster_clock_compare_walls(const struct cluster_clock *clock, 
 static bool establish_cold(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                            int64_t grace_us)
 {
-    int64_t sorted[LIMIT_PEERS], time_us = 0;
-    bool all = wall_offsets(clock, voters, boot_us, sorted) == voters->n;
-    if (!all && boot_us - clock->led_since_us < grace_us)
-        return false;
+    int64_t sorted[LIMIT_PEERS], time_us = 0, waiting_since_us = clock->led_since_us;
     bool is_right = cluster_clock_compare_walls(clock, voters, boot_us, &time_us) == CLOCK_WALLS_RIGHT;
-    if (!is_right && clock->floor_us <= UNSTAMPED_US)
+    if (clock->floor_us <= UNSTAMPED_US) {
+        if (!is_right)
+            return false;
+        /* In a new cluster, unsynchronized clocks arrive only after the first commit, however long that takes. */
+        waiting_since_us = clock->majority_since_us = min_i64(clock->majority_since_us, boot_us);
+    }
+    if (wall_offsets(clock, voters, boot_us, sorted) < voters->n && boot_us - waiting_since_us < grace_us)
         return false;
     clock->is_unverified = !is_right;
     clock->offset = (is_right ? max_i64(time_us, clock->floor_us) : clock->floor_us) - boot_us;

@@ -94,6 +94,8 @@ struct cluster_clock {
     int64_t offset; /* On the leader, cluster time minus the boot clock, or CLOCK_NONE until the time is established. */
     uint64_t led_term;
     int64_t led_since_us;
+    /* Boot time at which the leader of a new cluster first had the wall clocks of a majority, or INT64_MAX. */
+    int64_t majority_since_us;
     int64_t floor_us;   /* The greatest time that was applied or stamped. */
     bool is_unverified; /* The time is unverified: it may be behind by an unknown amount. */
     uint64_t era;       /* Era of the bounds or, on the leader, of its own time. */

@@ -307,6 +307,7 @@ Test(cluster_clock, the_later_of_two_wall_clocks_counts_so_that_no_grant_is_prol
     cluster_clock_init(&clock);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
     deliver_sample(&clock, 1, false, 0, 0, WALL - 3600 * SECOND, 6 * SECOND - 1000, 6 * SECOND);
+    expect(!establish_time(&clock, trio, 3, 6 * SECOND, WALL), "the third may answer");
     expect(establish_time(&clock, trio, 3, 8 * SECOND, WALL));
     expect_eq(cluster_clock_now(&clock, 8 * SECOND), WALL);
 }

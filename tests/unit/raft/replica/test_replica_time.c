@@ -265,6 +265,25 @@ Test(replica, a_new_cluster_takes_the_median_of_unsynchronized_wall_clocks)
     fixture_free(fixture);
 }
 
+Test(replica, a_new_cluster_waits_for_the_third_wall_clock_after_a_slow_first_commit)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    set_walls(fixture, false);
+    for (int i = 0; i < 3; i++)
+        fixture->nodes[i].sync_us = 200000;
+    fixture_start_all(fixture);
+    uint64_t leader;
+    while ((leader = fixture_status(&fixture->nodes[0]).leader) == 0)
+        fixture_run(fixture, 1);
+    struct fixture_node *late = &fixture->nodes[leader % 3];
+    fixture->nodes[leader - 1].wall_offset_ms = 7200000;
+    late->is_mute = true;
+    fixture_run(fixture, 250);
+    late->is_mute = false;
+    expect_lt(time_by_leader(fixture), FIXTURE_WALL_MS + 60000);
+    fixture_free(fixture);
+}
+
 Test(replica, a_cold_start_ignores_the_unsynchronized_wall_clock_of_a_voter_that_has_never_run)
 {
     struct fixture *fixture = fixture_new(3, 3);
