@@ -294,6 +294,9 @@ class Standby(Postgres):
         super().__init__(**more)
 
     def _make_data(self):
+        # Otherwise a checkpoint, such as that of a later base backup, removes WAL that this standby still needs.
+        self.primary.configure({"wal_keep_size": "256MB"})
+        self.primary.reload()
         self._run(
             "pg_basebackup",
             "--no-sync",
