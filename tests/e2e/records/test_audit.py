@@ -46,8 +46,9 @@ def rows(node):
     return found
 
 
-def wait_for_complete_audit(node, at_least=1):
-    """Waits until the node's audit database has caught up with its store, and returns that revision."""
+def wait_for_complete_audit(node, at_least):
+    """Waits until the node's audit database has caught up with its store, and returns that revision. The gauges are
+    updated only periodically, so they can be equal at a revision before `at_least`."""
 
     def attempt():
         revision, store = node.metric("lapse_audit_revision"), node.metric("lapse_revision")
@@ -208,7 +209,7 @@ class Audit(unittest.TestCase):
             for i in range(10):
                 cluster.request_active(resource=f"flip/{i}")
             node = cluster.followers()[0]
-            wait_for_complete_audit(node)
+            wait_for_complete_audit(node, cluster.assert_one_history().revision)
             node.kill()
             # A careful attacker would use SQL, which leaves the database file valid.
             with sqlite3.connect(node.dir / "audit/000000000001.db") as db:
@@ -230,7 +231,7 @@ class Audit(unittest.TestCase):
     def test_nodes_that_sign_different_records_are_not_healthy(self):
         with Cluster() as cluster:
             node = cluster.followers()[0]
-            wait_for_complete_audit(node)
+            wait_for_complete_audit(node, cluster.assert_one_history().revision)
             segment = f"file:{node.dir}/audit/000000000001.db?mode=rw"
 
             def is_reported():
