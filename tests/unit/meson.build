@@ -20,10 +20,13 @@ echo_service = files('../e2e/grpc_echo/echo_service.c')
 foreach directory : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client'] + (features['bench'] ? ['bench'] : [])
   subdir(directory)
 endforeach
-# These files take the longest, so they start first.
-slow_files = ['test_link_near', 'test_link_budget', 'test_guard', 'test_guard_exposures', 'test_guard_sessions', 'test_audit',
-  'test_audit_hostile', 'test_audit_damage', 'test_audit_query', 'test_barriers', 'test_client', 'test_point', 'test_revocation_copy',
-  'test_watch', 'test_guard_moves', 'test_guard_shares', 'test_audit_power_loss', 'test_audit_heads']
+# These files take the longest, so they start first. Their order mixes files that wait for timers with files that use the CPU.
+priorities = {}
+foreach file : ['link_near', 'guard', 'guard_exposures', 'audit', 'audit_hostile', 'audit_damage', 'link_budget', 'guard_sessions',
+  'barriers', 'audit_query', 'store_growth', 'revocation_copy', 'exposure_windows', 'point', 'bulk_revocations', 'audit_power_loss',
+  'restore_equivalence', 'audit_heads', 'lease_races', 'client', 'watch', 'guard_moves', 'guard_shares']
+  priorities += {'test_' + file: 100 - priorities.keys().length()}
+endforeach
 foreach name, what : unit_programs
   program = executable('test-' + name, what[0], dependencies: [what[1], unit_dep], c_args: what.get(2, []),
       # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.
@@ -33,7 +36,7 @@ foreach name, what : unit_programs
     if fs.name(source).startswith('test_')
       path = fs.parent(source) / fs.name(source)
       test(path.split('tests/')[1], program, args: '--file=' + path, suite: is_quick ? ['unit', 'quick'] : 'unit', timeout: 3600, env: unit_env,
-        priority: fs.stem(source) in slow_files ? 2 : 0)
+        priority: priorities.get(fs.stem(source), 0))
     endif
   endforeach
   quick += is_quick ? program : []
