@@ -11,6 +11,8 @@
 /* The principal of all enforcement points. */
 #define ENFORCER "user:enforcer"
 
+#define PEER_PORT 7401
+
 struct cluster_node {
     uint64_t id;
     struct host *host;
@@ -21,6 +23,8 @@ struct cluster_node {
     /* The context of the latest process. It is already set while the node replays its log. */
     const struct core_context *context;
     uint32_t leader_boots;  /* The host's number of reboots when the node last learned of a leader. */
+    bool may_be_removed;    /* An operator has requested its removal. */
+    bool is_retired;        /* It is not started again, because it is not a member or has failed persistently. */
     bool has_known_leader;  /* The latest process has learned of a leader since it started. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
 };
@@ -33,6 +37,10 @@ extern struct cluster {
 
 /* Creates the hosts and data directories, and starts all nodes, with the default write rate or without a limit. */
 void cluster_create(bool limits_writes);
+/* Starts further nodes up to NODES_MAX, which wait until an operator adds them. */
+void cluster_start_newcomers(struct lapse_client *operator);
+/* Gives new clients the nodes of this bit set as their seeds. */
+void cluster_set_endpoints(uint32_t nodes);
 /* Returns options for connecting to the cluster as `name`, such as "user:dev1". The strings are never freed. */
 struct lapse_client_options cluster_client_options(const char *name);
 /* Returns the client endpoint of a node in the region of `host`, or of the first node. The string is never freed. */
@@ -41,7 +49,7 @@ const char *cluster_find_local_endpoint(const struct host *host);
 struct lapse_client *cluster_connect(const char *name, const struct known_login *login);
 /* Returns the node that leads in the highest term, or NULL. */
 struct cluster_node *cluster_find_leader(void);
-/* Returns whether all nodes are running and have applied the whole history. Reports differing digests to the oracle. */
+/* Returns whether all members run and have applied the whole history. Reports differing digests to the oracle. */
 bool cluster_has_converged(void);
 /* Submits a command to the core of a node, as the command's principal, and waits for the outcome. */
 lapse_result cluster_submit(const struct cluster_node *node, enum core_op op, struct command *command,
@@ -54,7 +62,7 @@ bool cluster_commit(enum core_op op, struct command *command);
 /* A thread's function: raises the feature level at a random time, and retries until world.active_until_us. */
 void cluster_raise_level(void *unused);
 
-/* Starts a node, unless it is running or its host is powered off. */
+/* Starts a node, unless it is running or retired, or its host is powered off. */
 void cluster_start_node(struct cluster_node *node);
 void cluster_kill_node(struct cluster_node *node);
 /* Asks the node to shut down, as SIGTERM does, and returns at once. */

@@ -5,6 +5,7 @@
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
+#include "tests/sim/system/members.h"
 
 #define INTERRUPTION FEATURE_BIT(WITH_INTERRUPTION)
 #define SLOW_SYNCS FEATURE_BIT(WITH_SLOW_SYNCS)
@@ -19,7 +20,8 @@
 
 #define NODE_FAULTS                                                                                                    \
     (FEATURE_BIT(WITH_NODE_KILL) | FEATURE_BIT(WITH_NODE_STOP) | FEATURE_BIT(WITH_NODE_POWER_LOSS) |                   \
-     FEATURE_BIT(WITH_NODE_PAUSE) | FEATURE_BIT(WITH_NODE_PARTITION) | FEATURE_BIT(WITH_QUORUM_LOSS))
+     FEATURE_BIT(WITH_NODE_PAUSE) | FEATURE_BIT(WITH_NODE_PARTITION) | FEATURE_BIT(WITH_QUORUM_LOSS) |                 \
+     FEATURE_BIT(WITH_HUNG_DISK) | FEATURE_BIT(WITH_MEMBER_CHANGES))
 
 /* docs/operations/topology.md#choose-a-lease summarizes this table. Each row also covers the subsets of its conditions,
  * and has tests in meson.build. */
@@ -87,7 +89,8 @@ static bool is_lease_too_short(const struct enforcement_point *point, const stru
         (interruption->seen_us > max_i64(from_us, 0) ? INTERRUPTION : 0) |
         (faults_occurred(FEATURE_BIT(WITH_SLOW_DISK), point, from_us, FOREVER) ? SLOW_SYNCS : 0) |
         (faults_occurred(NODE_FAULTS, point, from_us, FOREVER) ? lost : 0);
-    return faults_occurred(ALL_FAULTS, point, from_us, FOREVER) && point->lease_ms < find_lease_ms(temporary);
+    return faults_occurred(ALL_FAULTS | NODE_FAULTS, point, from_us, FOREVER) &&
+           point->lease_ms < find_lease_ms(temporary);
 }
 
 /* --- Limits ------------------------------------------------------------------------------------------------------- */
@@ -120,7 +123,8 @@ static bool can_serve(uint32_t members, const struct host *host, bool must_be_op
         if ((members & 1u << i) == 0)
             continue;
         if (node->node == NULL || node->process->state != PROCESS_RUNNING || node->host->sync_us > MEAN_SYNC_US_MAX ||
-            is_joining(node) || !is_link_usable(node->host, host, POINT_ROUND_TRIP_US_MAX, must_be_open))
+            node->host->disk_hangs > 0 || is_joining(node) ||
+            !is_link_usable(node->host, host, POINT_ROUND_TRIP_US_MAX, must_be_open))
             return false;
         for (uint32_t k = 0; k < i; k++)
             if ((members & 1u << k) != 0 &&
@@ -132,8 +136,10 @@ static bool can_serve(uint32_t members, const struct host *host, bool must_be_op
 
 static bool has_majority(const struct host *host, bool must_be_open)
 {
-    for (uint32_t members = 1; members < 1u << cluster.n_nodes; members++)
-        if ((uint32_t)__builtin_popcount(members) == cluster.n_nodes / 2 + 1 && can_serve(members, host, must_be_open))
+    const uint32_t voters = members_get_voters();
+    for (uint32_t members = 1; members <= voters; members++)
+        if ((members & ~voters) == 0 && __builtin_popcount(members) == __builtin_popcount(voters) / 2 + 1 &&
+            can_serve(members, host, must_be_open))
             return true;
     return false;
 }
@@ -162,7 +168,11 @@ bool envelope_is_exceeded(const struct instance *instance)
     const bool is_too_long = track_interruption(interruption, !has_majority(host, true)) && world.n_faults > 0;
     /* The feature slow-activation withholds the activation of new instances. */
     const bool is_withheld = feature_is_enabled(WITH_SLOW_ACTIVATION) && world.n_faults > 0 && world.n_operators > 0;
-    return is_too_long || is_withheld || !has_majority(host, false) || is_lease_too_short(point, interruption) ||
-           instance->process->state != PROCESS_RUNNING || point->is_locked || history_is_frozen() ||
+    /* The envelope applies to default settings, and assumes spare memory. */
+    const bool is_unsupported = (feature_is_enabled(WITH_RANDOM_SETTINGS) && world.n_faults > 0) ||
+                                faults_occurred(FEATURE_BIT(WITH_MEMORY_SHORTAGE), point, sim_now_us(), FOREVER);
+    return is_too_long || is_withheld || is_unsupported || !has_majority(host, false) ||
+           is_lease_too_short(point, interruption) || instance->process->state != PROCESS_RUNNING || point->is_locked ||
+           history_is_frozen() ||
            faults_occurred(FEATURE_BIT(WITH_RESTORE) | FEATURE_BIT(WITH_AGEING), point, sim_now_us(), FOREVER);
 }

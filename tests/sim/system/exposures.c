@@ -14,6 +14,7 @@
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/points.h"
+#include "tests/sim/system/small_store.h"
 #include "tests/sim/system/workload.h"
 
 #define EXPOSURES_MAX 8192u
@@ -56,6 +57,11 @@ static bool is_same_access(const struct known_grant *a, const struct known_grant
     return strcmp(a->resource, b->resource) == 0;
 }
 
+bool exposures_may_have_removed(int64_t ended_us)
+{
+    return ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS, ended_us) || small_store_may_have_removed(ended_us);
+}
+
 /* Returns whether the cluster may be unable to list the grants in a scope, because of a limit or a restore, or
  * because it may have removed some of them. */
 static bool may_widen(struct slice scope)
@@ -65,7 +71,8 @@ static bool may_widen(struct slice scope)
         n += scope_overlaps(scope, slice_str(world.grants[i]->resource));
     return n > LIMIT_EXPOSURE_GRANTS || feature_is_enabled(WITH_LOW_LIMITS) || feature_is_enabled(WITH_BURSTS) ||
            features_have_any(FEATURE_BIT(WITH_SUSTAINED_LOAD) | FEATURE_BIT(WITH_LARGE_BATCH)) || history_epoch() > 1 ||
-           burst_has_started() || ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS / 2, 0);
+           burst_has_started() || ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS / 2, 0) ||
+           small_store_may_lack_grants();
 }
 
 /* --- The history -------------------------------------------------------------------------------------------------- */
@@ -232,7 +239,7 @@ static bool ends_use_in_window(const struct command_run *command, const struct e
         const bool is_after = exposure->until_ms != 0 && grant->original->activated_ms > exposure->until_ms;
         if (!is_before && !is_after)
             return true;
-        if (grant->ended_us != FOREVER && ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS, grant->ended_us)) {
+        if (grant->ended_us != FOREVER && exposures_may_have_removed(grant->ended_us)) {
             has_removed_before |= is_before;
             has_removed_after |= is_after;
         }
@@ -266,8 +273,8 @@ static bool concerns_checker(const struct command_run *command)
         if (scope_overlaps(slice_str(scope), slice_str(world.grants[i]->resource)) &&
             may_end_use(command, world.grants[i]))
             return true;
-    /* A restore loses grants, and a limit merges the checker's record. The load has grants for all resources. */
-    return (history_epoch() > 1 || feature_is_enabled(WITH_LOW_LIMITS) ||
+    /* A restore or retention loses grants, and a limit merges the checker's record. The load has grants for all resources. */
+    return (history_epoch() > 1 || small_store_may_lack_grants() || feature_is_enabled(WITH_LOW_LIMITS) ||
             (command->coverage == COVERS_RESOURCE && availability_has_profile())) &&
            !is_out_of_scope(command, slice_str(scope));
 }
@@ -285,7 +292,7 @@ void exposures_check_failure(const struct command_run *command)
 void exposures_check_barrier(const struct command_run *command, const struct lapse_barrier_view *view)
 {
     /* The store may have removed the command's grants (docs/design/exposures.md#windows). */
-    if (ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS, command->began_us))
+    if (exposures_may_have_removed(command->began_us))
         return;
     for (size_t i = 0; i < view->n_exposures; i++) {
         const struct lapse_exposure *listed = &view->exposures[i];

@@ -23,5 +23,7 @@ void exposures_check_cleared(struct lapse_client *operator, int64_t timeout_us);
 
 /* A thread's function: attests exposures whose access has really ended, while operators are active. */
 void exposures_run_attestations(void *unused);
+/* Returns whether the store may have removed a grant or a barrier that ended at the true time `ended_us`. */
+bool exposures_may_have_removed(int64_t ended_us);
 
 #endif

@@ -73,7 +73,11 @@ static void stop_node(struct cluster_node *node)
     if (node->node == NULL)
         return;
     cluster_stop_node(node);
-    wait_for_exit(process);
+    /* The runtime omits the timer with which a node forces its own exit. */
+    for (const int64_t until_us = sim_now_us() + 15 * SECOND; process->state != PROCESS_DEAD;
+         thread_sleep(5 * MILLISECOND))
+        if (sim_now_us() > until_us && node->host->disk_hangs > 0)
+            cluster_kill_node(node);
     sleep_during_fault();
     cluster_start_node(node);
 }
@@ -106,10 +110,16 @@ static void pause_node(struct cluster_node *node)
     pause_process(node->process);
 }
 
-/* Cuts the node off from the other nodes, or from some of them. Its clients may or may not still reach it. */
-static void partition_node(struct cluster_node *node)
+/* Cuts the node off from the other nodes, or from some of them, until `wait` returns. Its clients may or may not still
+ * reach it. */
+static void partition_node_during(struct cluster_node *node, void (*wait)(void))
 {
-    const bool cuts_all_nodes = sim_chance(80), cuts_points = sim_chance(30);
+    const bool cuts_all_nodes = sim_chance(80);
+    /* A leader that is cut off from a follower and from the points leaves a starting point without a majority of its
+     * seeds (docs/concepts/failover.md#update-the-seeds), so that fault must be temporary. */
+    const bool cuts_points = sim_chance(30) && (cuts_all_nodes || wait == sleep_during_fault);
+    const bool is_one_way = feature_is_enabled(WITH_ONE_WAY_PARTITIONS) && sim_chance(70);
+    const int cuts_outgoing = !is_one_way || sim_chance(50), cuts_incoming = !is_one_way || !cuts_outgoing;
     const struct host *others[NODES_MAX + POINTS_MAX];
     uint32_t n = 0;
     for (uint32_t i = 0; i < cluster.n_nodes; i++)
@@ -117,11 +127,19 @@ static void partition_node(struct cluster_node *node)
             others[n++] = cluster.nodes[i].host;
     for (uint32_t i = 0; i < world.n_points && cuts_points; i++)
         others[n++] = world.points[i].host;
-    for (uint32_t i = 0; i < n; i++)
-        add_partition(node->host, others[i], 1);
-    sleep_during_fault();
-    for (uint32_t i = 0; i < n; i++)
-        add_partition(node->host, others[i], -1);
+    for (int sign = 1; sign >= -1; sign -= 2) {
+        for (uint32_t i = 0; i < n; i++) {
+            network_route(node->host, others[i])->partitions += sign * cuts_outgoing;
+            network_route(others[i], node->host)->partitions += sign * cuts_incoming;
+        }
+        if (sign > 0)
+            wait();
+    }
+}
+
+static void partition_node(struct cluster_node *node)
+{
+    partition_node_during(node, sleep_during_fault);
 }
 
 static void transfer_leadership(struct cluster_node *node)
@@ -154,6 +172,78 @@ static void slow_down_disk(struct cluster_node *node)
     node->host->sync_us += delay_us;
     sleep_during_fault();
     node->host->sync_us -= delay_us;
+}
+
+/* Hangs the node's disk or, as an outage of shared storage does, all disks. A node reacts after 5 s. */
+static void hang_disks(struct cluster_node *node)
+{
+    const struct cluster_node *end = sim_chance(25) ? cluster.nodes + cluster.n_nodes : NULL;
+    struct cluster_node *first = end != NULL ? cluster.nodes : node;
+    end = end != NULL ? end : node + 1;
+    for (struct cluster_node *other = first; other < end; other++)
+        other->host->disk_hangs++;
+    thread_sleep(sim_between(SECOND, 12 * SECOND));
+    for (struct cluster_node *other = first; other < end; other++)
+        other->host->disk_hangs--;
+}
+
+/* Leaves the node up to twice its reserve of 128 MiB, so that its memory is either tight or short. */
+static void exhaust_memory(struct cluster_node *node)
+{
+    node->host->free_memory = (uint64_t)sim_between(0, 256) << 20;
+    node->host->memory_shortages++;
+    sleep_during_fault();
+    node->host->memory_shortages--;
+    thread_sleep(3 * SECOND); /* The node measures its memory periodically, and its last report lasts a second. */
+}
+
+/* --- The persistent fault --------------------------------------------------------------------------------------- */
+
+static struct {
+    struct thread *thread;
+    struct thread_queue changed;
+    bool must_end;
+} persistent;
+
+static void wait_for_end_of_persistent_fault(void)
+{
+    while (!persistent.must_end)
+        (void)thread_wait(&persistent.changed, FOREVER);
+}
+
+static void inject_persistent_fault(void *unused)
+{
+    static const enum feature kinds[] = {WITH_NODE_KILL, WITH_NODE_PARTITION, WITH_HUNG_DISK};
+    const enum feature kind = kinds[sim_below(ARRAY_LEN(kinds))];
+    thread_sleep(sim_between(0, world.active_until_us - sim_now_us()));
+    struct cluster_node *node = sim_chance(60) ? cluster_find_leader() : NULL;
+    node = node != NULL ? node : &cluster.nodes[sim_below(cluster.n_nodes)];
+    struct fault *fault = faults_record(kind, NULL);
+    oracle_check_leases();
+    sim_trace("persistent fault %s begins at %s", feature_name(kind), node->host->name);
+    if (kind == WITH_NODE_PARTITION) {
+        partition_node_during(node, wait_for_end_of_persistent_fault);
+    } else if (kind == WITH_HUNG_DISK) {
+        node->host->disk_hangs++;
+        wait_for_end_of_persistent_fault();
+        node->host->disk_hangs--;
+    } else {
+        node->is_retired = true;
+        cluster_kill_node(node);
+        wait_for_end_of_persistent_fault();
+        node->is_retired = false;
+        cluster_start_node(node);
+    }
+    fault->ended_us = sim_now_us();
+    sim_trace("the persistent fault is over");
+}
+
+void faults_end_persistent(void)
+{
+    persistent.must_end = true;
+    thread_wake_all(&persistent.changed);
+    if (persistent.thread != NULL)
+        thread_join(persistent.thread);
 }
 
 /* --- Enforcement points ------------------------------------------------------------------------------------------- */
@@ -339,6 +429,8 @@ static const struct {
     [WITH_LEADER_TRANSFER] = {.at_node = transfer_leadership},
     [WITH_QUORUM_LOSS] = {.at_node = lose_quorum},
     [WITH_SLOW_DISK] = {.at_node = slow_down_disk},
+    [WITH_HUNG_DISK] = {.at_node = hang_disks},
+    [WITH_MEMORY_SHORTAGE] = {.at_node = exhaust_memory},
     [WITH_POINT_KILL] = {.at_point = kill_point},
     [WITH_POINT_STOP] = {.at_point = stop_point},
     [WITH_POINT_PAUSE] = {.at_point = pause_point},
@@ -448,6 +540,8 @@ void faults_run(void *unused)
     operator= cluster_connect(OPERATOR, NULL);
     if (feature_is_enabled(WITH_TRANSIENT_POINTS) && host_find("pods") == NULL)
         threads[n++] = thread_spawn(inject_transient_points, NULL);
+    if (feature_is_enabled(WITH_PERSISTENT_FAULT))
+        persistent.thread = thread_spawn(inject_persistent_fault, NULL);
     if (feature_is_enabled(WITH_DELAYED_REPORTS))
         threads[n++] = thread_spawn(inject_delayed_reports, NULL);
     for (uint32_t i = 0; i < world.n_points && feature_is_enabled(WITH_SLOW_ACTIVATION); i++)

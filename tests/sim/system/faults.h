@@ -5,8 +5,11 @@
 #include "proto/command/command.h"
 #include "tests/sim/system/world.h"
 
-/* A thread's function: injects faults until world.active_until_us, and returns when all of them are undone. */
+/* A thread's function: injects faults until world.active_until_us, and returns when all of them are undone. With
+ * the feature persistent-fault, one node stays dead, partitioned or without a working disk. */
 void faults_run(void *unused);
+/* Undoes the persistent fault, if there is one. */
+void faults_end_persistent(void);
 /* Announces that a command begins. The next fault may then strike while that command is in progress. */
 void faults_notify_command(void);
 /* Keeps a copy of an exposure report, which the feature delayed-reports commits again later. */

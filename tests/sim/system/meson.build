@@ -22,11 +22,13 @@ system_sources = files(
   'features.c',
   'history.c',
   'main.c',
+  'members.c',
   'oracle.c',
   'points.c',
   'renewals.c',
   'scenario.c',
   'second_streams.c',
+  'small_store.c',
   'workload.c',
   '../break_leases.c',
 )

@@ -42,6 +42,8 @@ bool instance_get_location(const struct instance *instance, uint32_t location, c
 /* Returns the grant by which the guard would now admit the subject of `grant` to its resource, or NULL. */
 struct known_grant *instance_check(const struct instance *instance, const struct known_grant *grant,
                                    const struct known_login *login);
+/* Like instance_check, for a user who presents only the grant's bearer token. */
+struct known_grant *instance_check_token(const struct instance *instance, const struct known_grant *grant);
 /* Returns whether the user can still use this access, or the server is still running work that it started. */
 bool access_is_usable(const struct access *access);
 /* Returns the session with this description. */

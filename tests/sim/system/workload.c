@@ -219,6 +219,23 @@ static void derive_grants(struct lapse_client *client, const struct known_grant 
     }
 }
 
+/* Attaches a bearer token to one of the subject's grants, or to a grant that the subject has derived for the helper.
+ * `login` is the login that the client presents, or NULL. */
+static void attach_token(struct lapse_client *client, const char *subject, const struct known_login *login)
+{
+    struct known_grant *grant = history_pick_grant("");
+    struct lapse_mutation result;
+    struct lapse_error error;
+    if (grant == NULL || grant->has_token || strcmp(grant->requester, subject) != 0)
+        return;
+    random_bytes(grant->token_sha256, sizeof grant->token_sha256);
+    grant->token_login = login;
+    grant->has_token = true;
+    const struct lapse_set_token_args args = {NULL, grant->id_text, {grant->token_sha256, sizeof grant->token_sha256}};
+    if (!lapse_is_ok(lapse_set_token(client, &args, CALL_TIMEOUT_MS, &result, &error)))
+        sim_trace("grant-%u may have no token: %s", grant->number, error.message);
+}
+
 static void request_new_grant(struct lapse_client *client, const struct person *person, const char *subject)
 {
     char resource[NAME_SIZE];
@@ -295,6 +312,8 @@ void workload_run(void *arg)
             overlap_kept_accesses(client, subject);
         if (sim_chance(70))
             request_new_grant(client, person, subject);
+        for (int i = 0; i < 4 && feature_is_enabled(WITH_TOKENS); i++)
+            attach_token(client, subject, subject == person->name ? login : NULL);
         thread_sleep(sim_between(100 * MILLISECOND, 1800 * MILLISECOND));
     }
     lapse_client_free(client);

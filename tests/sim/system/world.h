@@ -63,6 +63,9 @@ struct known_grant {
     struct known_grant *task;     /* The first grant of its task; NULL outside of a task. */
     bool is_task_root;            /* Revoking this grant revokes its whole task. */
     bool is_extended;
+    uint8_t token_sha256[32];
+    bool has_token;                        /* Its requester has tried to attach a bearer token. */
+    const struct known_login *token_login; /* The login with which the token expires, or NULL. */
     enum grant_state state;
     int64_t activated_ms, deadline_ms, ended_ms;
     uint32_t max_uses, uses_permitted;
@@ -142,7 +145,8 @@ struct access {
     uint32_t location;
     struct known_session *session;   /* Its latest session; NULL if it was never admitted. */
     struct known_grant *grant;       /* The grant under which it runs; changes when the session moves. */
-    const struct known_login *login; /* The login that was presented, or NULL. */
+    const struct known_login *login; /* The login that was presented or that the token belongs to, or NULL. */
+    const struct known_grant *token; /* The grant whose bearer token was presented instead of a name, or NULL. */
     bool has_own_key;                /* It presents a key that no login and no other access has. */
     /* The access has a running statement, which the server continues without further traffic through the proxy. */
     bool has_statement;

@@ -93,10 +93,24 @@ static struct directory {
 static const struct disk_ops *virtual_ops;
 static struct disk_ops slow_ops; /* Like virtual_ops, but a sync takes time and the disk outlives its process. */
 
+static void wait_while_disk_hangs(void)
+{
+    while (process_current()->host->disk_hangs > 0)
+        thread_sleep(10 * MILLISECOND);
+}
+
+static lapse_result read_slowly(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t len,
+                                struct lapse_error *error)
+{
+    wait_while_disk_hangs();
+    return virtual_ops->read(disk, file, offset, data, len, error);
+}
+
 static lapse_result sync_slowly(struct disk *disk, struct disk_file *file, struct lapse_error *error)
 {
     const int64_t mean_us = process_current()->host->sync_us;
     thread_sleep(sim_between(mean_us / 2, 3 * mean_us / 2));
+    wait_while_disk_hangs();
     return virtual_ops->sync(disk, file, error);
 }
 
@@ -180,7 +194,9 @@ WRAP(int, sqlite3_open_v2, (const char *path, sqlite3 **connection, int flags, c
 
 WRAP(void, memory_measure, (const struct memory *memory, struct memory_use *use))
 {
+    const struct host *host = process_current()->host;
     *use = (struct memory_use){.max = UINT64_C(16) << 30, .bound = "simulation"};
+    use->used = host->memory_shortages > 0 ? use->max - host->free_memory : 0;
 }
 
 WRAP(uint64_t, memory_of_process, (const struct memory *memory))
@@ -244,6 +260,7 @@ void platform_init(void)
     virtual_ops = disk->ops;
     virtual_disk_free(disk);
     slow_ops = *virtual_ops;
+    slow_ops.read = read_slowly;
     slow_ops.sync = sync_slowly;
     slow_ops.destroy = keep_disk;
 

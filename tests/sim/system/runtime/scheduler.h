@@ -26,11 +26,14 @@ struct host {
     char name[16]; /* The host name, which is also its network address. */
     uint32_t index;
     uint32_t region;
-    uint32_t boots;     /* Number of reboots so far. */
-    int64_t booted_us;  /* Origin of its boot clock; negative before the first reboot. */
-    int64_t skipped_us; /* Time by which sim_skip has advanced its boot clock since it booted. */
-    int32_t drift_ppm;  /* Error of its boot clock's rate. */
-    int64_t sync_us;    /* Mean duration of a sync on its disk. */
+    uint32_t boots;            /* Number of reboots so far. */
+    int64_t booted_us;         /* Origin of its boot clock; negative before the first reboot. */
+    int64_t skipped_us;        /* Time by which sim_skip has advanced its boot clock since it booted. */
+    int32_t drift_ppm;         /* Error of its boot clock's rate. */
+    int64_t sync_us;           /* Mean duration of a sync on its disk. */
+    uint32_t disk_hangs;       /* Number of faults that keep its disk from completing reads and syncs. */
+    uint32_t memory_shortages; /* Number of faults that leave it only `free_memory` bytes. */
+    uint64_t free_memory;
     bool is_powered_off;
 };
 

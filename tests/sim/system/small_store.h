@@ -1,0 +1,17 @@
+/* With the feature small-store, the seed draws the store's capacities and its retention, down to a few entries and a
+ * second. A run then reaches the limits that a real cluster reaches after a million grants or an hour. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_SMALL_STORE_H
+#define LAPSE_TESTS_SIM_SYSTEM_SMALL_STORE_H
+
+#include "tests/sim/system/world.h"
+
+/* Draws the limits. Call it before the first store is created. */
+void small_store_draw(void);
+/* Returns whether the store has as many live grants as it can hold, so that it must reject a request. */
+bool small_store_is_full(void);
+/* Returns whether the store must assume that the drawn limits have removed some ended grant. */
+bool small_store_may_lack_grants(void);
+/* Returns whether the drawn limits may have removed a grant or a barrier that ended at the true time `ended_us`. */
+bool small_store_may_have_removed(int64_t ended_us);
+
+#endif
