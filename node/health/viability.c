@@ -153,9 +153,5 @@ lapse_result node_health_check_change(const struct node_health *health, enum via
     if (!lapse_is_ok(result) ||
         viability_serves(evidence, viability_describe(action, evidence->voters, view.self, target), &cause))
         return result;
-    const struct viability_change removed = {.voters = evidence->voters & ~target, .leaders = VIABILITY_ALL};
-    if (action == VIABILITY_REMOVE && target == view.self && viability_serves(evidence, removed, NULL))
-        (void)lapse_fail(&cause, code,
-                         "it has too few other voters to elect a new leader. Run `lapse cluster transfer` first");
     return refuse_change(action, id, code, &cause, error);
 }

@@ -56,10 +56,7 @@ struct viability_change viability_describe(enum viability_action action, uint32_
     if (action == VIABILITY_TRANSFER || action == VIABILITY_HAND_OVER)
         return (struct viability_change){
             .voters = voters, .lost = action == VIABILITY_HAND_OVER ? leader : 0, .leaders = target};
-    /* A leader stops voting when it has appended its own removal. If that entry is lost, the others need a majority of
-     * the old configuration without it. */
-    const bool has_fewer_voters = action == VIABILITY_REMOVE && target != leader;
-    return (struct viability_change){.voters = has_fewer_voters ? voters & ~target : voters,
+    return (struct viability_change){.voters = action == VIABILITY_REMOVE ? voters & ~target : voters,
                                      .lost = target,
                                      .leaders = target == leader ? VIABILITY_ALL : leader};
 }

@@ -87,6 +87,12 @@ class Model:
             return -1
         return 1 + min(self.tolerance(voters, {*lost, node}) for node in voters - set(lost))
 
+    def list_removal_results(self):
+        """Returns whether the removal is harmless, for each node that may lead when it is requested."""
+        voters, target = self.voters, self.target
+        leaders = [0] if target != 0 else [node for node in voters - {0} if self.serves(voters, (), {node})]
+        return [self.serves(voters - {target}, {target}, {leader}) for leader in leaders] or [False]
+
     def is_harmless(self):
         voters, target = self.voters, self.target
         leaders = voters if target == 0 else {0}
@@ -101,8 +107,7 @@ class Model:
             case "sigterm":
                 return any(self.serves(voters, {0}, {node}) for node in voters)
             case "remove-node":
-                # The other voters may never receive the entry with which the leader removes itself.
-                return self.serves(voters if target == 0 else voters - {target}, {target}, leaders)
+                return all(self.list_removal_results())
             case "set-address":
                 return self.serves(voters, {target}, leaders)
             case "transfer":
@@ -119,6 +124,7 @@ class Model:
             or self.having("replaying") - self.voters  # A new node has no log to replay.
             or (self.tolerance(self.voters) < 0 and case.command not in ("status", "check"))  # There is no quorum.
             or (case.command == "sigterm" and not self.is_harmless())  # A signal cannot be refused.
+            or (case.command == "remove-node" and len(set(self.list_removal_results())) > 1)  # The successor decides.
         )
 
 
@@ -326,7 +332,9 @@ class Site:
             if command == "check":
                 return "are available" in done.stdout
             print(done.stderr)
-            causes = [f"node {self.nodes[i].id} " for i in model.faults] + ["too few other voters"]
+            causes = [f"node {self.nodes[i].id} " for i in itertools.chain(model.faults, *model.cuts)] + [
+                "too few other voters"
+            ]
             has_cause = command == "upgrade" or any(cause in done.stderr for cause in causes)
             return done.returncode == code and (has_cause or model.tolerance(model.voters) < 0)
 
@@ -336,7 +344,7 @@ class Site:
         assert self.read_voters() == voters
         if model.tolerance(model.voters) < 0:
             self.repairs.close()
-        elif self.status().term != term:
+        elif self.status().term != term and (command, model.target) != ("remove-node", 0):  # That has a transfer.
             raise Inconclusive
         self.assert_serving()
 

@@ -5,12 +5,15 @@ import pathlib
 
 import pytest
 
-from tests.fault.planned_changes import check_case, list_pairwise_cases
+from tests.fault.planned_changes import Case, check_case, list_pairwise_cases
 from tests.support import namespaces
 
 pytestmark = [pytest.mark.external, pytest.mark.isolated(by=namespaces.network)]
 
+CASES = {case for case in list_pairwise_cases() if case.needs_previous_release}
+CASES.add(Case("remove-node", "previous", 2, "leader"))  # The previous release takes over, and removes this release.
 
-@pytest.mark.parametrize("case", [case for case in list_pairwise_cases() if case.needs_previous_release], ids=str)
+
+@pytest.mark.parametrize("case", sorted(CASES), ids=str)
 def test_a_change_is_accepted_exactly_if_it_is_harmless(case):
     check_case(case, pathlib.Path(os.environ["LAPSE_PREVIOUS_BUILD"], "node/lapsed"))

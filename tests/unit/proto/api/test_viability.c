@@ -94,7 +94,7 @@ static void check_commands(const struct model *model)
         const bool moves = accepts(model, VIABILITY_MOVE, target, NULL);
         const bool transfers = accepts(model, VIABILITY_TRANSFER, target, NULL);
         const bool hands_over = accepts(model, VIABILITY_HAND_OVER, target, NULL);
-        EXPECT_IN(model, removes == search_quorums(model, target == LEADER ? n : n - 1, others, leaders));
+        EXPECT_IN(model, removes == search_quorums(model, n - 1, others, leaders));
         EXPECT_IN(model, moves == search_quorums(model, n, others, leaders));
         EXPECT_IN(model, transfers == search_quorums(model, n, all, target));
         EXPECT_IN(model, hands_over == search_quorums(model, n, all & ~LEADER, target));

@@ -95,7 +95,7 @@ Test(replica_read, a_leader_that_removes_itself_is_not_half_of_a_majority)
     struct fixture *fixture = start_split_cluster(3, 3);
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
     cut_off_all_but(fixture, leader, follower);
-    expect(lapse_is_ok(replica_remove(leader->replica, leader->id, NULL)));
+    fixture_remove_leader(leader);
     expect_eq(round_trips_of_a_read(follower), 0);
     fixture_free(fixture);
 }

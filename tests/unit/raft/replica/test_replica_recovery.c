@@ -278,13 +278,32 @@ Test(replica, a_second_node_that_has_missed_its_promotion_votes_for_a_former_lea
     fixture_free(fixture);
 }
 
-Test(replica, a_removed_leader_steps_down_and_the_others_continue)
+Test(replica, G11_a_leader_rejects_its_own_removal_so_that_three_of_four_voters_elect_after_a_crash)
+{
+    struct fixture *fixture = fixture_new(4, 4);
+    struct lapse_error error;
+    fixture_start_all(fixture);
+    struct fixture_node *leader = fixture_leader(fixture), *lost = fixture_follower(fixture);
+    fixture_run(fixture, 50);
+    leader->is_mute = true;
+    const lapse_result result = replica_remove(leader->replica, leader->id, &error);
+    fixture_run(fixture, 20);
+    fixture_kill(leader);
+    fixture_kill(lost);
+    leader->is_mute = false;
+    fixture_start(leader);
+    fixture_fill(fixture_leader(fixture), 3, 1);
+    expect_eq(result.code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(leader->n_voters, 4);
+    fixture_free(fixture);
+}
+
+Test(replica, the_others_continue_after_a_leader_of_the_previous_release_has_removed_itself)
 {
     struct fixture *fixture = three();
     struct fixture_node *removed = fixture_leader(fixture);
-    struct lapse_error error;
     fixture_run(fixture, 50);
-    expect(lapse_is_ok(replica_remove(removed->replica, removed->id, &error)), "%s", error.message);
+    fixture_remove_leader(removed);
     fixture_run(fixture, 50);
     expect_neq(fixture_status(removed).state, REPLICA_LEADER);
     fixture_kill(removed);
@@ -297,12 +316,11 @@ Test(replica, a_removed_leader_steps_down_and_the_others_continue)
 Test(replica, the_last_voter_of_a_shrinking_cluster_leads_in_a_term_of_its_own)
 {
     struct fixture *fixture = fixture_new(2, 2);
-    struct lapse_error error;
     fixture_start_all(fixture);
     struct fixture_node *leader = fixture_leader(fixture), *other = fixture_follower(fixture);
     fixture_run(fixture, 50);
     uint64_t term = fixture_status(leader).term;
-    expect(lapse_is_ok(replica_remove(leader->replica, leader->id, &error)), "%s", error.message);
+    fixture_remove_leader(leader);
     fixture_run(fixture, 50);
     fixture_kill(leader);
     fixture_run(fixture, 1000);
