@@ -10,7 +10,8 @@
 struct timekeeper {
     struct sim *sim;
     struct replica_write write;
-    bool waits;
+    const struct sim_node *node; /* The node to which the write in progress was submitted, or NULL. */
+    uint64_t incarnation;
 };
 
 /* Ignores the outcome, because the next check of the cluster shows whether the command took effect. */
@@ -18,7 +19,19 @@ static void on_written(struct replica_write *write, const struct store_outcome *
 {
     struct timekeeper *keeper = write->owner;
     (void)outcome;
-    keeper->waits = false;
+    keeper->node = NULL;
+}
+
+/* Returns whether a write is in progress. A process that exits drops the calls that it has not run yet. */
+static bool is_waiting(const struct timekeeper *keeper)
+{
+    return keeper->node != NULL && keeper->node->incarnation == keeper->incarnation;
+}
+
+static void begin_write(struct timekeeper *keeper, struct sim_node *node, node_call_cb submit, uint64_t tag)
+{
+    keeper->node = node_call(node, submit, keeper, tag) ? node : NULL;
+    keeper->incarnation = node->incarnation;
 }
 
 static void submit_time(struct sim_node *node, void *arg, uint64_t tag)
@@ -49,12 +62,12 @@ static void submit_preference(struct sim_node *node, void *arg, uint64_t id)
 bool timekeeper_prefers(struct timekeeper *keeper, uint64_t id, int64_t since_ms)
 {
     struct sim_node *leader = nodes_leader(keeper->sim);
-    if (leader == NULL || keeper->waits)
+    if (leader == NULL || is_waiting(keeper))
         return false;
     const struct leader_preference preference = store_preference(replica_store(leader->replica));
     if (preference.set_ms > since_ms && preference.nodes[0].id == id)
         return true;
-    keeper->waits = node_call(leader, submit_preference, keeper, id);
+    begin_write(keeper, leader, submit_preference, id);
     return false;
 }
 
@@ -88,9 +101,9 @@ bool timekeeper_is_content(struct timekeeper *keeper)
     struct replica_status status = {0};
     if (leader != NULL)
         replica_get_status(leader->replica, &status);
-    if (status.time_ms != 0 && !store_cluster_time(replica_store(leader->replica))->unverified && !keeper->waits)
+    if (status.time_ms != 0 && !store_cluster_time(replica_store(leader->replica))->unverified && !is_waiting(keeper))
         return replica_is_ready(leader->replica);
-    if (status.time_ms != 0 && !keeper->waits)
-        keeper->waits = node_call(leader, submit_time, keeper, 0);
+    if (status.time_ms != 0 && !is_waiting(keeper))
+        begin_write(keeper, leader, submit_time, 0);
     return false;
 }
