@@ -127,6 +127,7 @@ store_sources = [
     'operations/event_estimate.c',
     'operations/known_names.c',
     'operations/limit_usage.c',
+    'operations/share_usage.c',
     'operations/object_kinds.c',
     'operations/offers.c',
     'operations/points.c',

@@ -160,6 +160,32 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'lapse_findings{instance="node1",kind="quota_used",severity="warning"}', values: 0x9 1x60}
+      - {series: 'lapse_ready{instance="node1"}', values: 1x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseQuotaNearlyUsed",alertstate="firing"})'
+        eval_time: 9m
+      - expr: 'count(ALERTS{alertname="LapseQuotaNearlyUsed",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  # A single burst of rejections raises no alert. One rejection in two minutes does, if it continues.
+  - interval: 30s
+    input_series:
+      - {series: 'lapse_share_rejections_total{instance="node1",resource="calls"}', values: 0x3 500x60}
+      - {series: 'lapse_share_rejections_total{instance="node1",resource="grants"}', values: 0+9x60}
+      - {series: 'lapse_share_rejections_total{instance="node1",resource="writes"}', values: 0x19 1x2 2x2 3x2 4x2 5x2}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseShareExhausted",alertstate="firing"})'
+        eval_time: 5m
+      - expr: 'count(ALERTS{alertname="LapseShareExhausted",alertstate="firing"})'
+        eval_time: 12m
+      - expr: 'count(ALERTS{alertname="LapseShareExhausted",alertstate="firing"})'
+        eval_time: 13m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'lapse_watch_resyncs_total{instance="node1"}', values: 0 9x8 10x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseWatchersLagging",alertstate="firing"})'

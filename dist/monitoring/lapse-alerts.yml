@@ -107,7 +107,7 @@ groups:
       # A critical finding counts until its own alert fires, because a finding that alternates between the severities
       # would otherwise restart the timers of both alerts.
       - alert: LapseWarningFinding
-        expr: max by (cluster, kind) ((lapse_findings{severity="warning",kind!~"node_unreachable|node_degraded|link_down|audit_corrupt|certificate_rejected|point_lost|exposure_open|revocation_pending|probe_inconclusive|backup_old|audit_backup_old"} or (lapse_findings{severity="critical",kind!~"no_quorum|node_unreachable|node_lease_lost|disk_low|audit_disputed|history_lost|point_cannot_serve|exposure_open|revocation_pending"} unless on (cluster, kind) ALERTS{alertname="LapseCriticalFinding",alertstate="firing"})) and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
+        expr: max by (cluster, kind) ((lapse_findings{severity="warning",kind!~"node_unreachable|node_degraded|link_down|audit_corrupt|certificate_rejected|point_lost|exposure_open|revocation_pending|probe_inconclusive|quota_used|backup_old|audit_backup_old"} or (lapse_findings{severity="critical",kind!~"no_quorum|node_unreachable|node_lease_lost|disk_low|audit_disputed|history_lost|point_cannot_serve|exposure_open|revocation_pending"} unless on (cluster, kind) ALERTS{alertname="LapseCriticalFinding",alertstate="firing"})) and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -142,6 +142,23 @@ groups:
         annotations:
           summary: This node is rejecting client connections.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseconnectionsrefused'
+
+      # This alert does not wait, because a busy requester uses the rest of its quota in minutes. Metrics name no users.
+      - alert: LapseQuotaNearlyUsed
+        expr: max by (cluster) (lapse_findings{kind="quota_used",severity="warning"} and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
+        labels: {severity: warning}
+        annotations:
+          summary: A requester has used 80% of its quota. `lapse cluster status` names it. Add it to limits.bulk-requesters before its requests are rejected.
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsequotanearlyused'
+
+      # A rate or a number of concurrent calls has no fill level, so only lasting rejections show that it is too low.
+      - alert: LapseShareExhausted
+        expr: increase(lapse_share_rejections_total{resource!="grants"}[2m]) >= 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: 'This node keeps rejecting a principal that exceeds its share of {{ $labels.resource }}. The log message "share exhausted" names it.'
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapseshareexhausted'
 
       - alert: LapseWatchersLagging
         expr: increase(lapse_watch_resyncs_total[1h]) >= 10

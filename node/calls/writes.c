@@ -9,13 +9,11 @@
 #include "node/calls/call_path_internal.h"
 #include "node/shared/metrics.h"
 #include "node/shared/shares.h"
-#include "proto/policy/policy.h"
 #include "store/event_estimate.h"
 #include "store/limit_usage.h"
 
 /* A waiting write fails this long before its deadline, so that its caller receives the reason. */
 #define DEADLINE_MARGIN_MS 300
-#define ROLES_WITHOUT_QUOTA (ROLE_OPERATOR | ROLE_ENFORCER | ROLE_PROBER)
 
 /* The calls that wait for one rate, in order of arrival. An empty queue is freed. limits.calls-per-principal bounds its
  * length. */
@@ -134,12 +132,11 @@ static bool check_disk_share(struct core_call *call)
  * person's runaway program cannot block it. It is not exempt, because a cancelled request opens no review. */
 static uint64_t find_quota(const struct core_call *call, const struct command *command, struct write_payer payer)
 {
-    const struct slice bulk_requesters = slice_str(call->context->config.bulk_requesters);
-    if (command->type != COMMAND_REQUEST ||
-        (bulk_requesters.len > 0 && principal_matches_any(bulk_requesters, payer.principal)))
+    if (command->type != COMMAND_REQUEST)
         return 0;
     const struct slice login = payer.kind == WRITE_DELEGATED ? command->request.presented_login : command->login;
-    if ((store_roles_of_login(core_call_store(call), payer.principal, login) & ROLES_WITHOUT_QUOTA) != 0)
+    const uint32_t roles = store_roles_of_login(core_call_store(call), payer.principal, login);
+    if (!context_has_quota(call->context, payer.principal, roles))
         return 0;
     return command->request.terms.break_glass ? 2 * LIMIT_QUOTA_BYTES : LIMIT_QUOTA_BYTES;
 }
@@ -167,9 +164,12 @@ static void propose_write(struct core_call *call)
     struct write_ticket *ticket = &call->write.ticket;
     /* The quota is checked only now, so that queued requests cannot exceed it. Beyond it, a retry must still get its
      * earlier outcome (G1). writes_finish translates the error of any other request. */
-    if (ticket->quota_bytes > 0)
-        call->write.repeat_only =
-            store_requester_bytes(core_call_store(call), slice_str(ticket->account->principal)) >= ticket->quota_bytes;
+    if (ticket->quota_bytes > 0) {
+        const uint64_t bytes = store_requester_bytes(core_call_store(call), slice_str(ticket->account->principal));
+        call->write.repeat_only = bytes >= ticket->quota_bytes;
+        if (!call->write.repeat_only && store_is_nearly_full(bytes, ticket->quota_bytes))
+            share_warn_of_quota(ticket->account->principal, 100 * bytes / ticket->quota_bytes);
+    }
     propose_command(call);
     ticket->account->rates[ticket->kind].time_bytes =
         write_shares_weigh_time(&call->path->writes.shares, ticket->kind, clock_boot_us() - call->write.begun_us);

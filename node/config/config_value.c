@@ -49,7 +49,8 @@ lapse_result setting_principals(const struct setting *setting, const char *value
 {
     struct slice rest = slice_str(value), name;
     while (scope_next(&rest, &name))
-        if (name.len > 0 && name.data[name.len - 1] != '*' && memchr(name.data, ':', name.len) == NULL)
+        if (name.len > 0 && (memchr(name.data, ',', name.len) != NULL ||
+                             (name.data[name.len - 1] != '*' && memchr(name.data, ':', name.len) == NULL)))
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "accepted: %s", setting->accepted);
     return setting_text(setting, value, config, error);
 }

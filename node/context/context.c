@@ -2,10 +2,18 @@
 
 #include "base/clock.h"
 #include "proto/command/levels.h"
+#include "proto/policy/policy.h"
 
 bool context_is_leader(const struct core_context *context)
 {
     return context_get_status(context).state == REPLICA_LEADER;
+}
+
+bool context_has_quota(const struct core_context *context, struct slice principal, uint32_t roles)
+{
+    const struct slice bulk_requesters = slice_str(context->config.bulk_requesters);
+    return (roles & (ROLE_OPERATOR | ROLE_ENFORCER | ROLE_PROBER)) == 0 &&
+           (bulk_requesters.len == 0 || !principal_matches_any(bulk_requesters, principal));
 }
 
 int64_t context_handover_until_ms(const struct core_context *context)

@@ -65,6 +65,8 @@ int64_t context_handover_until_ms(const struct core_context *context);
 const struct replica_member *context_find_member(const struct core_context *context, uint64_t id);
 /* Returns whether the latest applied configuration has node `id`, at the peer address `address` unless that is NULL. */
 bool context_has_committed_member(const struct core_context *context, uint64_t id, const char *address);
+/* Returns whether the quota (LIMIT_QUOTA_BYTES) applies to a principal with these roles. */
+bool context_has_quota(const struct core_context *context, struct slice principal, uint32_t roles);
 /* Returns a member's release and feature level. The level is 0 if they are not known yet. */
 struct peer_program context_get_program(const struct core_context *context, uint64_t id);
 

@@ -10,6 +10,7 @@
 #include "base/minmax.h"
 #include "node/health/certificate_monitor.h"
 #include "node/health/node_health_internal.h"
+#include "node/limits.h"
 #include "node/points/leases.h"
 #include "node/shared/member_metrics.h"
 #include "proto/command/levels.h"
@@ -238,10 +239,41 @@ static void check_limits(struct collector *collector)
     struct store_limit limits[STORE_LIMITS];
     store_list_limits(collector->store, limits);
     for (const struct store_limit *row = limits; row < limits + STORE_LIMITS; row++)
-        if (row->usage.used * UINT64_C(100) >= row->usage.limit * (uint64_t)STORE_LIMIT_WARNING_PERCENT)
+        if (store_is_nearly_full(row->usage.used, row->usage.limit))
             findings_add(&collector->restricted, FINDING_LIMIT_USED,
                          row->usage.used >= row->usage.limit ? FINDING_CRITICAL : FINDING_WARNING, row->name,
                          "the cluster uses %u of %u %s", row->usage.used, row->usage.limit, row->name);
+}
+
+static const char *const share_units[STORE_SHARE_KINDS] = {
+    [STORE_SHARE_LIVE_BYTES] = "bytes for live grants",
+    [STORE_SHARE_PENDING] = "undecided requests",
+    [STORE_SHARE_REVIEWS] = "open break-glass reviews",
+    [STORE_SHARE_TASKS] = "tasks",
+    [STORE_SHARE_LOGINS] = "logins",
+    [STORE_SHARE_POINTS] = "enforcement points",
+    [STORE_SHARE_SESSIONS] = "sessions at its enforcement points",
+    [STORE_SHARE_POINT_SESSIONS] = "sessions",
+};
+
+/* A full share is only a warning, because any requester can fill its own share, and must not be able to page. */
+static void add_share(void *arg, const struct store_share *share)
+{
+    struct collector *collector = arg;
+    char owner[FINDING_CULPRIT_SIZE];
+    (void)snprintf(owner, sizeof owner, "%s%.*s", share->kind == STORE_SHARE_POINT_SESSIONS ? "point " : "",
+                   (int)share->owner.len, (const char *)share->owner.data);
+    if (share->kind != STORE_SHARE_QUOTA)
+        findings_add(&collector->restricted, FINDING_SHARE_USED, FINDING_WARNING, owner,
+                     "%s uses %" PRIu64 " of %" PRIu64 " %s", owner, share->used, share->limit,
+                     share_units[share->kind]);
+    else if (context_has_quota(collector->health->context, share->owner,
+                               store_roles_of(collector->store, share->owner)))
+        findings_add(&collector->restricted, FINDING_QUOTA_USED, FINDING_WARNING, owner,
+                     "the grants of the requester %s use %" PRIu64 "%% of its quota, %s", owner,
+                     100 * share->used / share->limit,
+                     share->used >= share->limit ? "so its requests are rejected"
+                                                 : "and its requests will be rejected at 100%");
 }
 
 static void check_cluster(struct collector *collector)
@@ -511,6 +543,7 @@ static void check_all(struct collector *collector)
     check_backups(collector);
     check_audit_backup(collector);
     check_limits(collector);
+    store_visit_full_shares(collector->store, LIMIT_QUOTA_BYTES, add_share, collector);
     check_exposures(collector);
     check_revocations(collector);
     check_points(collector);

@@ -90,6 +90,11 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
         DOCS "monitoring.md#expired-roles"},
     [FINDING_LIMIT_USED] = {"limit_used", "limit",
         "Remove unneeded entries: " DOCS "alerts.md#a-limit-is-nearly-reached"},
+    [FINDING_QUOTA_USED] = {"quota_used", "limit",
+        "If the load is legitimate, add the requester to limits.bulk-requesters on all nodes, and reload them: "
+        DOCS "alerts.md#lapsequotanearlyused"},
+    [FINDING_SHARE_USED] = {"share_used", "limit",
+        "Remove unneeded entries, or spread them over more names: " DOCS "alerts.md#a-limit-is-nearly-reached"},
     [FINDING_BACKUP_MISSING] = {"backup_missing", "backup",
         "Schedule a nightly backup: " DOCS "backup.md"},
     [FINDING_BACKUP_OLD] = {"backup_old", "backup",

@@ -203,6 +203,37 @@ lapse_result login_quotas_check(const struct store *store, const struct login *l
                : lapse_ok();
 }
 
+/* Returns the count at which a quota is exhausted if only its owner adds logins. Each login raises the owner's count and
+ * takes a free slot. A group's login also raises the count `of_issuer`, which is 0 for an issuer's own quota. */
+static uint32_t predict_limit(uint32_t used, uint32_t of_issuer, uint32_t n_free)
+{
+    const uint32_t step = of_issuer == 0 ? 2 : 3;
+    return used + of_issuer >= n_free ? used : used + (n_free - of_issuer - used + step - 1) / step;
+}
+
+void login_quotas_visit(const struct store *store, void (*visit)(void *arg, const struct login_usage *usage), void *arg)
+{
+    static const struct login_quota none;
+    const struct login_quotas *quotas = store->login_quotas;
+    for (uint32_t item = 1, found; quotas != NULL && item < quotas->pool.n_used; item++) {
+        const struct login_quota *quota = quota_at(quotas, item);
+        if (quota->name == NULL)
+            continue;
+        const char *space = memchr(quota->name, ' ', quota->len);
+        const bool is_subject = space == quota->name;
+        struct login_usage usage = {
+            slice_of(quota->name + is_subject, quota->len - is_subject), is_subject, {quota->live}, {quota->stored}};
+        if (!is_subject) {
+            const struct login_quota *issuer =
+                space == NULL ? &none : find_quota(store, slice_of(quota->name, (size_t)(space - quota->name)), &found);
+            usage.live.limit = predict_limit(quota->live, issuer->live, LIMIT_LOGINS_LIVE - quotas->live);
+            usage.stored.limit =
+                predict_limit(quota->stored, issuer->stored, LIMIT_LOGINS - store->objects.kinds[OBJECT_LOGIN].n);
+        }
+        visit(arg, &usage);
+    }
+}
+
 bool login_quotas_is_below(const struct store *store, struct slice subject, uint32_t live_max, uint32_t stored_max)
 {
     char name[QUOTA_NAME_MAX];

@@ -23,6 +23,17 @@ lapse_result login_quotas_check(const struct store *store, const struct login *l
 /* Returns true if the counts prove that the subject has fewer than `live_max` live logins and fewer than `stored_max`
  * stored logins. `stored_max` must not be less than `live_max`. Otherwise the caller must examine the logins. */
 bool login_quotas_is_below(const struct store *store, struct slice subject, uint32_t live_max, uint32_t stored_max);
+
+struct login_usage {
+    struct slice owner; /* An issuer, an issuer and a group, or a subject. */
+    bool is_subject;
+    /* `limit` is the count at which login_quotas_check would reject the owner. It is 0 for a subject. */
+    struct store_usage live, stored;
+};
+
+/* Visits the usage of every quota. */
+void login_quotas_visit(const struct store *store, void (*visit)(void *arg, const struct login_usage *usage),
+                        void *arg);
 /* Frees the counts. */
 void login_quotas_free(struct store *store);
 /* Returns the memory usage of the counts in bytes. */

@@ -4,6 +4,7 @@
 #include "proto/policy/scim.h"
 #include "store/exposures.h"
 #include "store/lifecycle/limits.h"
+#include "store/lookup/limits.h"
 #include "store/lookup/policy_index.h"
 #include "store/policy/limits.h"
 #include "store/state/limits.h"
@@ -64,6 +65,11 @@ void store_list_limits(const struct store *store, struct store_limit limits[STOR
         {"reviews", get_table_usage(store, OBJECT_REVIEW)},
         {"holds", get_table_usage(store, OBJECT_HOLD)},
         {"exposures", {store_exposures_open(store), LIMIT_EXPOSURES}},
+        {"points", {store->points.n, LIMIT_POINTS - 1}},
+        {"sessions", {store->sessions.n, LIMIT_SESSIONS}},
+        {"role_grants", {store->role_grants.n, LIMIT_ROLE_GRANTS}},
+        /* The second half is reserved for requesters with few tasks. */
+        {"tasks", {store->objects.kinds[OBJECT_TASK].n, LIMIT_TASKS / 2}},
     };
     _Static_assert(ARRAY_LEN(rows) == STORE_LIMITS, "STORE_LIMITS is the number of rows");
     memcpy(limits, rows, sizeof rows);

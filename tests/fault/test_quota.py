@@ -1,5 +1,6 @@
 """Tests the quota for the stored grants of one requester (docs/design/replication.md#the-quota)."""
 
+import json
 import signal
 import uuid
 
@@ -8,7 +9,7 @@ import pytest
 from tests.support import documents
 from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message, principal, run
 
-USERS = {name: f"user/{name}" for name in ("agent", "ci-7", "probe")}
+USERS = {name: f"user/{name}" for name in ("agent", "ci-7", "nightly", "probe")}
 pytestmark = pytest.mark.users(USERS, roles=dict.fromkeys(USERS, ["requester"]))
 
 LARGE = dict(justification="j" * 1024, labels=[dict(key=f"key{n}", value="v" * 250) for n in range(16)])
@@ -108,6 +109,31 @@ def test_G8_the_requests_of_a_gateway_count_for_their_presenter(cluster):
     assert request(cluster, "proxy1", **terms("mcp/tools", presenter={"subject": principal("dev1")}))
 
 
+def test_an_operator_is_warned_and_finds_the_remedy_before_a_request_is_rejected(cluster):
+    def warnings():
+        findings = json.loads(cluster.lapse("operator", "cluster", "status", "--output", "json").stdout)["findings"]
+        return [each for each in findings if each["name"] == "quota_used" and each["culprit"] == principal("nightly")]
+
+    def request_many(n):
+        assert all(request(cluster, "nightly", **terms(**LARGE)) for _ in range(n))
+
+    node, gauge = cluster.nodes[0], 'lapse_findings{kind="quota_used",severity="warning"}'
+    request_many(QUOTA.start * 3 // 4)
+    assert not warnings()
+    request_many(QUOTA.start // 8)
+    (warning,) = warnings()
+    assert warning["severity"] == "warning" and principal("nightly") in warning["summary"]
+    assert "limits.bulk-requesters" in warning["remedy"] and "alerts.md#lapsequotanearlyused" in warning["remedy"]
+    eventually("the metric counts the finding", lambda: node.metric(gauge) >= 1)
+    eventually("the log names the user", lambda: f'nearly used","principal":"{principal("nightly")}"' in node.log())
+
+    remedy = documents.block("docs/operations/alerts.md", "bulk-requesters", heading="### LapseQuotaNearlyUsed")
+    cluster.settings["config"].write_text(remedy.replace("user:ci", warning["culprit"]))
+    node.process.send_signal(signal.SIGHUP)
+    eventually("the finding is gone", lambda: not warnings())
+    request_many(QUOTA.stop // 4)
+
+
 def test_operators_enforcers_probers_and_bulk_requesters_have_no_quota(cluster):
     def set_bulk_requesters(patterns):
         cluster.settings["config"].write_text(f"[limits]\nbulk-requesters = {patterns}\n")
@@ -116,6 +142,7 @@ def test_operators_enforcers_probers_and_bulk_requesters_have_no_quota(cluster):
     for user, role in ("oncall", "operator"), ("proxy1", "enforcer"), ("probe", "prober"):
         cluster.lapse("operator", "cluster", "roles", "set", principal(user), role, "requester", "--yes")
         assert fill(cluster, user) == QUOTA.stop
+        assert f"requester {principal(user)} " not in cluster.lapse("operator", "cluster", "status").stdout
     assert request(cluster, "proxy1", **terms("mcp/tools", presenter={"subject": principal("probe")}))
     assert fill(cluster, "ci-7") in QUOTA
     set_bulk_requesters("user:other user:ci-*")

@@ -93,6 +93,7 @@ OWN_ALERTS = {
         "node_unreachable": "LapseNodeDown",
         "point_lost": "LapsePointSilent",
         "probe_inconclusive": "LapseProbeInconclusive",
+        "quota_used": "LapseQuotaNearlyUsed",
         "revocation_pending": "LapseRevocationOpen",
     },
 }

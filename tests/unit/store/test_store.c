@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "store/limits.h"
 #include "store/state/limits.h"
+#include "tests/unit/store/shares_fixture.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -423,6 +424,7 @@ Test(store, G8_live_grants_of_one_requester_are_bounded_by_size)
     char text[LIMIT_JUSTIFICATION + 1];
     uint32_t n = request_until_refused(store, 1, "user:req1");
     expect(n > 50 && n < 100, "%u grants of more than a KiB each", n);
+    expect(fixture_share_percent(store, STORE_SHARE_LIVE_BYTES, "user:req1") >= 100);
     struct store_outcome refused = fixture_apply(store, large_request(1000, "user:req1", text), T0);
     expect_eq(refused.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect(strstr(refused.error.message, "user:req1") != NULL, "%s", refused.error.message);

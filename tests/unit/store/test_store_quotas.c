@@ -9,6 +9,7 @@
 #include "store/lookup/limits.h"
 #include "store/limits.h"
 #include "store/operations/limits.h"
+#include "tests/unit/store/shares_fixture.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -71,6 +72,8 @@ Test(store_quotas, one_namespace_uses_only_its_own_login_quota)
     put_issuer(store, "kubernetes");
     uint32_t n = fill_logins(store, "shop", 0);
     expect_eq(n, (LIMIT_LOGINS_LIVE + 2) / 3, "%u", n);
+    expect_eq(fixture_share_percent(store, STORE_SHARE_LOGINS, "kubernetes spiffe://example.org/k8s/shop/"), 100);
+    expect_eq(fixture_share_percent(store, STORE_SHARE_LOGINS, "kubernetes"), 0);
     expect_eq(log_in(store, "corp", "user:dev1", 1000000), LAPSE_OK);
     expect_eq(log_in(store, "kubernetes", "spiffe://example.org/k8s/bank/web", 1000001), LAPSE_OK);
 
@@ -205,6 +208,7 @@ Test(store_quotas, pending_requests_per_requester_are_limited)
     struct store *store = fixture_store(NULL);
     for (uint64_t n = 1; n <= LIMIT_PENDING_PER_REQUESTER; n++)
         fixture_must(store, fixture_request(n), T0);
+    expect_eq(fixture_share_percent(store, STORE_SHARE_PENDING, "user:req1"), 100);
     expect_eq(fixture_apply(store, fixture_request(LIMIT_PENDING_PER_REQUESTER + 1), T0).error.code,
               LAPSE_RESOURCE_EXHAUSTED);
     struct command another = fixture_request(LIMIT_PENDING_PER_REQUESTER + 2);

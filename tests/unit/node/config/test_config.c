@@ -134,6 +134,11 @@ Test(config, a_bulk_requester_must_have_a_full_name)
     expect_eq(load_file("[limits]\nbulk-requesters = user:ci ci/deploy", &config, &error).code,
               LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "full names"), "%s", error.message);
+    expect_eq(load_file("[limits]\nbulk-requesters = user:ci, user:cd", &config, &error).code,
+              LAPSE_FAILED_PRECONDITION);
+    expect_not_null(strstr(error.message, "without commas"), "%s", error.message);
+    expect_eq(load_file("[limits]\nbulk-requesters = user:ci,user:cd-*", &config, &error).code,
+              LAPSE_FAILED_PRECONDITION);
 }
 
 Test(config, variables_override_the_file_and_flags_override_variables)

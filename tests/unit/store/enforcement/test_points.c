@@ -8,6 +8,7 @@
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
 #include "store/limits.h"
+#include "tests/unit/store/shares_fixture.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -570,6 +571,7 @@ Test(store_points, sessions_are_dropped_with_their_point_without_an_event)
 Test(store_points, a_principal_has_a_share_of_the_points)
 {
     struct store *store = points_store(LIMIT_POINTS_PER_PRINCIPAL);
+    expect_eq(fixture_share_percent(store, STORE_SHARE_POINTS, "user:e0"), 100);
     struct command command = fixture_register("one-more", 1, SCOPE);
     command.principal = slice_str("user:e0");
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_RESOURCE_EXHAUSTED);
@@ -612,6 +614,10 @@ Test(store_points, G8_bounded_sessions_are_refused_beyond_their_limits)
         if (p == 1)
             expect(n == LIMIT_SESSIONS_PER_POINT &&
                    strstr(outcome.error.message, "this enforcement point has reached"));
+        if (p == 1)
+            expect_eq(fixture_share_percent(store, STORE_SHARE_POINT_SESSIONS, id), 100);
+        if (strstr(outcome.error.message, "reached their quota") != NULL && n > 1)
+            expect_eq(fixture_share_percent(store, STORE_SHARE_SESSIONS, principal), 100);
         if (p == points)
             expect(n == 0 && strstr(outcome.error.message, "the cluster has reached the limit"),
                    "another point has none either");

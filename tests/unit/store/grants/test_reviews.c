@@ -7,6 +7,7 @@
 #include "store/grants/limits.h"
 #include "store/limits.h"
 #include "store/operations/limits.h"
+#include "tests/unit/store/shares_fixture.h"
 #include "tests/unit/store/governed_fixture.h"
 #include "tests/unit/store/logins_fixture.h"
 #include "tests/unit/unit.h"
@@ -309,8 +310,11 @@ Test(store_reviews, one_requester_cannot_exhaust_break_glass_for_others)
     struct command other = break_glass_request(LIMIT_REVIEWS_PER_REQUESTER + 1), same = other;
     other.principal = slice_str("user:req2");
     same.principal = slice_str("user:req1");
-    for (uint64_t i = 1; i <= LIMIT_REVIEWS_PER_REQUESTER; i++)
+    for (uint64_t i = 1; i <= LIMIT_REVIEWS_PER_REQUESTER; i++) {
         fixture_must(store, break_glass_request(i), T0);
+        const uint64_t percent = 100 * i / LIMIT_REVIEWS_PER_REQUESTER;
+        expect_eq(fixture_share_percent(store, STORE_SHARE_REVIEWS, "user:req1"), percent >= 80 ? percent : 0);
+    }
     expect_refusal(fixture_apply(store, break_glass_request(LIMIT_REVIEWS_PER_REQUESTER + 1), T0),
                    LAPSE_RESOURCE_EXHAUSTED, "reviews of user:req1 are open");
     struct command role = {

@@ -5,6 +5,7 @@
 #include "proto/policy/limits.h"
 #include "store/limits.h"
 #include "store/tasks/limits.h"
+#include "tests/unit/store/shares_fixture.h"
 #include "tests/unit/store/tasks_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -345,8 +346,11 @@ Test(store_tasks, G10_no_task_continues_after_a_restore)
 Test(store_tasks, tasks_per_name_are_limited)
 {
     struct store *store = tasks_store(wide, false);
-    for (uint32_t i = 1; i <= LIMIT_TASKS_CARRIED; i++)
+    for (uint32_t i = 1; i <= LIMIT_TASKS_CARRIED; i++) {
         fixture_must(store, task_request(i, "user:req1", AGENT, "mcp/work/a"), T0);
+        const uint64_t percent = 100 * i / LIMIT_TASKS_CARRIED;
+        expect_eq(fixture_share_percent(store, STORE_SHARE_TASKS, AGENT), percent >= 80 ? percent : 0);
+    }
     task_refuses(store, task_request(999, "user:req1", AGENT, "mcp/work/a"), T0, LAPSE_RESOURCE_EXHAUSTED, "the limit");
     fixture_must(store, task_request(999, "user:req1", HELPER, "mcp/work/a"), T0);
     points_finish(store);
