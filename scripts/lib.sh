@@ -46,7 +46,7 @@ core_test_packages=(abigail-tools nftables nginx haproxy caddy php-fpm sudo open
   golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
   golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc
   golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-jwt
-  python3-requests python3-yaml shellcheck spin zsh fish)
+  python3-requests python3-uvloop python3-yaml shellcheck spin zsh fish)
 # The packages that scripts/test --full needs.
 test_packages=("${core_test_packages[@]}" default-jdk-headless libpostgresql-jdbc-java mariadb-server openssh-server pamtester pgbouncer
   postgresql postgresql-client python3-psycopg python3-psycopg2 socat tmux)

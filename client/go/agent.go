@@ -186,6 +186,12 @@ func (a *Agent) Shutdown(ctx context.Context) error {
 	}
 }
 
+// logf writes to ErrorLog, and ignores a panic of its writer.
+func (a *Agent) logf(format string, args ...any) {
+	defer func() { recover() }()
+	a.config.ErrorLog.Printf(format, args...)
+}
+
 // maintainRegistration starts one run after another until the Agent stops.
 func (a *Agent) maintainRegistration(registered chan<- struct{}) {
 	defer close(a.stopped)
@@ -195,7 +201,7 @@ func (a *Agent) maintainRegistration(registered chan<- struct{}) {
 	for logged := ""; a.stopping.Err() == nil; sleep(a.stopping, retryInterval) {
 		err := a.serveRun(registered)
 		if err != nil && err.Error() != logged {
-			a.config.ErrorLog.Printf("lapse: cannot register at the agent; retrying: %v", err)
+			a.logf("lapse: cannot register at the agent; retrying: %v", err)
 		}
 		logged = fmt.Sprint(err)
 	}
@@ -247,7 +253,7 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	}()
 	select {
 	case err := <-failed:
-		a.config.ErrorLog.Printf("lapse: lost the agent; denying access meanwhile: %v", err)
+		a.logf("lapse: lost the agent; denying access meanwhile: %v", err)
 		a.terminateRun(r, "AGENT_LOST")
 	case <-a.stopping.Done():
 		a.terminateRun(r, "SHUTDOWN")

@@ -39,13 +39,19 @@ type fixture struct {
 	program string
 	request lapse.Request
 	grant   string
+
+	shutdown context.Context // Limits the final Shutdown.
 }
 
 func newFixture(t *testing.T) *fixture {
+	return newNamedFixture(t, fmt.Sprint("go-", sequence.Add(1)))
+}
+
+func newNamedFixture(t *testing.T, program string) *fixture {
 	if os.Getenv("LAPSE_TEST_PKI") == "" {
 		t.Fatal("no cluster is running; run tests/e2e/agent/test_packages.py")
 	}
-	f := &fixture{T: t, program: fmt.Sprint("go-", sequence.Add(1))}
+	f := &fixture{T: t, program: program, shutdown: context.Background()}
 	f.request = lapse.Request{Subject: "user:dev1", Resource: "web/" + f.program, Action: "read"}
 	f.grant, _ = f.cli("dev1", "request", "--resource", f.request.Resource, "--action", "read", "--duration", "1h", "--reason", "test", "--output", "id")
 	f.expectExit(0, "approve", f.grant)
@@ -53,7 +59,7 @@ func newFixture(t *testing.T) *fixture {
 	if f.agent, err = lapse.Connect(context.Background(), lapse.Config{Program: f.program}); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { f.agent.Shutdown(context.Background()) })
+	t.Cleanup(func() { f.agent.Shutdown(f.shutdown) })
 	f.waitAllowed(f.request)
 	return f
 }
@@ -148,6 +154,36 @@ func TestRevocationResetsSharedSocket(t *testing.T) {
 	if _, err := io.ReadAll(response.Body); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("reading the response: %v, want a reset", err)
 	}
+}
+
+type panickingConn struct{ net.Conn }
+
+func (panickingConn) Close() error { panic("the connection is broken") }
+
+func TestPanicFailsOnlyItsSession(t *testing.T) {
+	t.Parallel()
+	f := newNamedFixture(t, "go-failed") // test_packages.py resolves this program's exposure.
+	session, err := f.agent.Begin(context.Background(), f.request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other, peer := net.Pipe()
+	session.Attach(panickingConn{})
+	session.Attach(other)
+	go func() {
+		<-session.Context().Done()
+		session.Close()
+	}()
+	f.expectExit(exitExposed, "revoke", f.grant, "--reason", "laptop lost")
+	if _, err := peer.Read(make([]byte, 1)); err != io.EOF {
+		t.Errorf("reading the session's other connection: %v, want EOF", err)
+	}
+	f.grant, _ = f.cli("dev1", "request", "--resource", f.request.Resource, "--action", "read", "--duration", "1h", "--reason", "test", "--output", "id")
+	f.expectExit(0, "approve", f.grant)
+	f.waitAllowed(f.request)
+	expired, cancel := context.WithCancel(context.Background())
+	cancel()
+	f.shutdown = expired // The failed session is never confirmed.
 }
 
 func TestRevocationWaitsForHandler(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"syscall"
@@ -75,6 +76,7 @@ type Session struct {
 	exchange *exchange // The HTTP/1 request that the session serves, or nil.
 	err      *TerminatedError
 	closed   bool
+	failed   bool // A panic has interrupted a reset, so the session is never confirmed.
 }
 
 type sessionKey struct{}
@@ -197,7 +199,7 @@ func (s *Session) Attach(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err != nil || s.closed {
-		reset(conn)
+		s.contain(func() { reset(conn) })
 		return
 	}
 	s.conns = append(s.conns, conn)
@@ -236,6 +238,7 @@ func (s *Session) release(needsConfirmation bool) {
 		s.agent.mu.Lock()
 		defer s.agent.mu.Unlock()
 		s.agent.remove(s.name)
+	case s.failed:
 	case s.upstreams.isDrained():
 		s.confirm(s.err != nil)
 	default:
@@ -264,13 +267,29 @@ func (s *Session) terminate(err *TerminatedError) {
 	s.err = err
 	// Reset first. A canceled handler could close a connection normally, and the kernel would then send its buffer.
 	for _, conn := range s.conns {
-		reset(conn)
+		s.contain(func() { reset(conn) })
 	}
-	needsDenial := s.exchange != nil && s.exchange.terminate()
+	needsDenial := false
+	if s.exchange != nil {
+		s.contain(func() { needsDenial = s.exchange.terminate() })
+	}
 	s.cancel()
-	if needsDenial {
-		s.exchange.deny(newDenial(err.Reason, err.Detail))
+	if needsDenial && !s.contain(func() { s.exchange.deny(newDenial(err.Reason, err.Detail)) }) {
+		s.contain(func() { reset(s.exchange.conn.Conn) })
 	}
+}
+
+// contain runs a step that calls the program's own connection types, and returns false if it panics. The panic would
+// otherwise terminate the sessions of all users. The caller holds s.mu.
+func (s *Session) contain(step func()) (isComplete bool) {
+	defer func() {
+		if cause := recover(); !isComplete {
+			s.failed = true
+			s.agent.logf("lapse: cannot close the session %q; revocations fail until a restart: panic: %v\n%s", s.name, cause, debug.Stack())
+		}
+	}()
+	step()
+	return true
 }
 
 // reset closes the socket below conn. Closing a TLS connection itself would block while its peer does not read.

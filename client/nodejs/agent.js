@@ -7,7 +7,7 @@ import http from "node:http";
 import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Session, UnavailableError, createDenial, reportError, terminate } from "./session.js";
+import { Session, UnavailableError, createDenial, hasFailed, reportError, terminate } from "./session.js";
 
 const DEFAULT_ADDRESS = "http://127.0.0.1:7480";
 const SILENCE_TIMEOUT_MS = 5000; // The agent sends a keepalive twice a second.
@@ -27,8 +27,10 @@ export async function connect({
   program,
   address = process.env.LAPSE_AGENT || DEFAULT_ADDRESS,
   signal,
-  onError = console.error,
+  onError: report = console.error,
 }) {
+  // An exception of the program's callback must not stop the task that has called it.
+  const onError = (error) => void (async () => report(error))().catch(console.error);
   if (!program) throw new TypeError("the option program is required");
   const target = parseAddress(address);
   const lock = await reserveName(program, address, signal, onError);
@@ -182,6 +184,7 @@ class Registry {
     const session = new Session({
       onRecord: () => this.#record(name),
       onError: this.#onError,
+      onFail: () => this.#notifyIfSettled(),
       onConfirm: () => {
         this.queueConfirmation(name);
         if (session.signal.aborted) this.flush();
@@ -229,8 +232,13 @@ class Registry {
     this.sessions.forEach((session) => session[terminate](reason));
   }
 
+  // Waits until every session is confirmed or has failed.
   async waitConfirmed() {
-    if (this.sessions.size > 0) await new Promise((resolve) => (this.#onConfirmed = resolve));
+    await new Promise((resolve) => {
+      this.#onConfirmed = resolve;
+      this.#notifyIfSettled();
+    });
+    this.#onConfirmed = undefined;
     await this.#drainedReport;
   }
 
@@ -282,7 +290,13 @@ class Registry {
     this.sessions.delete(name);
     this.#earlier?.delete(name);
     this.#reportIfDrained();
-    if (this.sessions.size === 0) this.#onConfirmed?.();
+    this.#notifyIfSettled();
+  }
+
+  #notifyIfSettled() {
+    if (!this.#onConfirmed) return;
+    for (const session of this.sessions.values()) if (!session[hasFailed]) return;
+    this.#onConfirmed();
   }
 
   async #check(message) {
@@ -359,7 +373,9 @@ class Agent {
       if (!this.#isClosing) await sleep(RETRY_INTERVAL_MS);
     }
     await this.#registry.waitConfirmed();
-    await once(this.#options.lock.close(), "close");
+    // A failed session keeps the name reserved, because another process's registration would confirm it.
+    if (this.#registry.sessions.size > 0) this.#options.lock.unref();
+    else await once(this.#options.lock.close(), "close");
   }
 
   // Registers the program, and resolves once the run is over. An ordinary registration confirms all earlier sessions.

@@ -68,9 +68,12 @@ export class Exchange {
   // reset after the write. If the buffer was empty, the kernel has sent the denial by then. Otherwise, it discards both.
   #respond(error) {
     const isUnused = this.#socket.bytesWritten === 0;
-    this.#socket.write(encodeDenial(denialOf(error), this.#request));
-    if (isUnused) this.#socket.destroy();
-    else reset(this.#socket);
+    try {
+      this.#socket.write(encodeDenial(denialOf(error), this.#request));
+    } finally {
+      if (isUnused) this.#socket.destroy();
+      else reset(this.#socket);
+    }
   }
 
   // Discards the unread part of the request's body. The request first loses its socket, which may serve another user by

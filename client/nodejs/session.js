@@ -57,12 +57,37 @@ export const isActive = Symbol("isActive");
 export const beginHandler = Symbol("beginHandler");
 export const reportError = Symbol("reportError");
 export const hasUnfinishedHandler = Symbol("hasUnfinishedHandler");
+export const hasFailed = Symbol("hasFailed");
+
+// Node.js terminates the process if a listener of a signal throws or rejects. This function passes such an error to
+// `onError` instead.
+function containListeners(signal, onError) {
+  let wrappers;
+  const wrap = (listener) => {
+    if (Object(listener) !== listener) return listener;
+    wrappers ??= new WeakMap();
+    if (!wrappers.has(listener))
+      wrappers.set(listener, (event) => {
+        try {
+          const result = typeof listener === "function" ? listener.call(signal, event) : listener.handleEvent(event);
+          result?.then?.(undefined, onError);
+        } catch (error) {
+          onError(error);
+        }
+      });
+    return wrappers.get(listener);
+  };
+  for (const method of ["addEventListener", "removeEventListener"])
+    signal[method] = (type, listener, options) =>
+      EventTarget.prototype[method].call(signal, type, wrap(listener), options);
+}
 
 // A session is confirmed when it has been closed, its tracked promises have settled, and its handlers have finished.
 export class Session {
   subject;
   grant;
   [exchange]; // The session's use of a client's connection, if the package serves that connection.
+  [hasFailed] = false; // An exception has interrupted the termination, so the session is never confirmed.
   #controller = new AbortController();
   #sockets = new Set();
   #promises = 0; // The number of tracked promises that are pending.
@@ -71,8 +96,11 @@ export class Session {
   #isClosed = false;
   #onRecord;
   #onConfirm; // Undefined once the session is confirmed.
+  #onFail;
 
-  constructor({ onRecord, onConfirm, onError }) {
+  constructor({ onRecord, onConfirm, onFail, onError }) {
+    containListeners(this.signal, (error) => this.#fail(error));
+    this.#onFail = onFail;
     this.#onRecord = onRecord;
     this.#onConfirm = onConfirm;
     this[reportError] = onError;
@@ -93,7 +121,7 @@ export class Session {
 
   attach(socket) {
     if (this[isActive]) this.#sockets.add(socket);
-    else reset(socket);
+    else this.#contain(() => reset(socket));
     return socket;
   }
 
@@ -131,16 +159,31 @@ export class Session {
   }
 
   [resetSockets]() {
-    this.#sockets.forEach(reset);
+    for (const socket of this.#sockets) this.#contain(() => reset(socket));
     this.#sockets.clear();
   }
 
   [terminate](reason, detail) {
     if (!this.#onConfirm) return;
     // Reset first. An aborted handler could close a socket normally, and the kernel would then send its buffer.
-    if (!this.signal.aborted) this[exchange]?.terminate(createDenial({ reason, detail }));
+    if (!this.signal.aborted) this.#contain(() => this[exchange]?.terminate(createDenial({ reason, detail })));
     this[resetSockets]();
     this.#controller.abort(new TerminatedError(reason, detail));
+  }
+
+  // Runs a step that can call the program's code. Its exception must not reach the reader of the event stream.
+  #contain(step) {
+    try {
+      step();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #fail(cause) {
+    this[hasFailed] = true;
+    this[reportError](new Error("cannot close a session; revocations fail until a restart", { cause }));
+    this.#onFail();
   }
 
   // The delay lets a framework call its next handler, such as an error handler, inside the session.
@@ -149,7 +192,7 @@ export class Session {
   }
 
   #confirmIfIdle() {
-    if (this.#promises > 0 || this[hasUnfinishedHandler]) return;
+    if (this.#promises > 0 || this[hasUnfinishedHandler] || this[hasFailed]) return;
     this.#onConfirm?.();
     this.#onConfirm = undefined;
     this.#sockets.clear();

@@ -29,8 +29,7 @@ export async function eventually(condition) {
 }
 
 // Runs `body` with a registered program, and with an active grant of dev1 for a resource of its own.
-export async function withFixture(body) {
-  const program = `node-${++sequence}`;
+export async function withFixture(body, program = `node-${++sequence}`) {
   const access = { subject: "user:dev1", resource: `web/${program}`, action: "read" };
   const request = [
     "--resource",

@@ -53,6 +53,25 @@ test("a revocation waits for the handler", () =>
     await eventually(async () => (await lapse("oncall", "barrier", grant)).code === 0);
   }));
 
+const fail = () => assert.fail("the callback is broken");
+Object.entries({
+  "a socket": (session) => session.attach(Object.assign(new net.Socket(), { destroy: fail })),
+  "an abort listener": (session) => session.signal.addEventListener("abort", fail),
+  "an asynchronous abort listener": (session) => (session.signal.onabort = async () => fail()),
+}).forEach(([name, plant], index) => {
+  const body = async ({ agent, access, revoke }) => {
+    const sessions = [await agent.begin(access), await agent.begin(access)];
+    plant(sessions[0]);
+    const sockets = sessions.map((session) => session.attach(new net.Socket()));
+    for (const session of sessions) session.signal.addEventListener("abort", () => setImmediate(() => session.close()));
+    assert.equal(await revoke(), EXIT_EXPOSED);
+    assert(sockets.every((socket) => socket.destroyed));
+    await assert.rejects(agent.begin(access), { name: "DeniedError" });
+  };
+  // test_packages.py resolves the exposures of these programs.
+  test(`an exception of ${name} fails only its session`, () => withFixture(body, `node-failed-${index}`));
+});
+
 test("responses that outlive their handlers are terminated, also if they are pipelined", () =>
   withFixture(async ({ agent, access, revoke, listen }) => {
     const signals = [];

@@ -49,6 +49,20 @@ class AgentCase(ProgramsCase, unittest.TestCase):
             "LAPSE_TEST_PKI": str(cls.cluster.pki.dir),
         }
 
+    def confirm_exits(self, *programs):
+        """Confirms that these programs have exited, which resolves the exposures of their failed sessions."""
+        curl = "curl", "--silent", "--max-time", 1, "--unix-socket", self.cluster.dir / "agent.sock"
+
+        def is_confirmed(program):
+            return (
+                'program":'
+                in run(*curl, f"http://localhost/v1/connections?version=2&program={program}", check=False).stdout
+            )
+
+        for program in programs:
+            harness.eventually(f"a new run of {program} has started", lambda: is_confirmed(program))
+        self.wait_resolved()
+
     @classmethod
     def run_in(cls, directory, *command):
         return run(*command, cwd=directory, env=cls.environment, timeout=2 * harness.WAIT_TIMEOUT_S).stdout

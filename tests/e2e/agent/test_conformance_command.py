@@ -35,6 +35,7 @@ REGISTER = "session = self._sessions[name] = Session(self, name)"
 REPORT = "if not isinstance(outcome, Denied):"
 CONNECT = "upstream_reader, upstream = await asyncio.open_connection(host, port)"
 CONTACT = "self._last_contact = time.monotonic()\n                if line"
+ON_UVLOOP = {"asyncio.run(": "import uvloop\nuvloop.install()\nasyncio.run("}
 
 # Each defect has the rule that it breaks, and the replacements that plant it in the reference client.
 DEFECTS = {
@@ -74,14 +75,25 @@ FURTHER_DEFECTS = {
     ),
     "sends oversized reports": ("handle-large-events", {"#{next(self._sequence)}": "#{next(self._sequence):0100}"}),
     "denies all users after a termination": (
-        "keep-other-connections-open",
+        "contain-failures",
         {
             TERMINATE: f"self._denies_all = True; {TERMINATE}",
             'if response["permit"] is not True:': 'if response["permit"] is not True or hasattr(self, "_denies_all"):',
         },
     ),
+    "stops after an exception": (
+        "contain-failures",
+        {
+            # The scenario that raises the exception passes, and so would the next one with a new process.
+            "_shut_down(sock) if is_denied": "(_shut_down(sock), 1 / 0) if is_denied",
+            "except (Exception, asyncio.CancelledError) as": "except OSError as",
+            "except Exception as error:  # Rule": "except (Error, OSError, EOFError) as error:  # Rule",
+            "        if self._task:\n            self._task.cancel()\n": "",
+            "        # Rule \"Discard buffered data\".": "        self._task and self._task.cancel()  #",
+        },
+    ),
     "ignores events": ("close-every-named-connection", {TERMINATE: "pass"}),
-    "closes gracefully": ("discard-buffered-data", {"  _reset(sock)": "  pass"}),
+    "closes gracefully": ("discard-buffered-data", {"else _reset(sock))": "else None)"}),
     "reports only terminations": ("report-every-closed-connection", {REPORT: "if session._termination:"}),
     "ignores unknown names": (
         "report-unknown-names",
@@ -171,6 +183,7 @@ class Verdicts(CommandCase):
         programs = {
             "Python HTTP": http_example,
             "Python TCP": tcp_example,
+            "Python HTTP on uvloop": self.patch_proxy("uvloop", ON_UVLOOP, "http_proxy.py"),
             "Go HTTP": (build_go_example("httpproxy", self.directory), *HTTP),
             "Go TCP": (build_go_example("tcpproxy", self.directory), *TCP),
             "Node.js HTTP": ("node", NODEJS / "examples/http-proxy.js", *HTTP),

@@ -232,9 +232,11 @@ class Packages(AgentCase):
     def test_go_package_passes_its_tests(self):
         self.assertEqual(self.run_in(GO, "gofmt", "-l", "."), "")
         self.run_in(GO, "go", "test", "-count=1", "-parallel=8", f"-timeout={harness.WAIT_TIMEOUT_S}s", ".")
+        self.confirm_exits("go-failed")
 
     def test_nodejs_package_passes_its_tests(self):
         self.run_in(NODEJS, "node", "--test", "test/session.test.js")
+        self.confirm_exits(*(f"node-failed-{n}" for n in range(3)))
 
     def test_guide_quotes_the_examples(self):
         for language, example in ("go", GO / "examples/httpproxy/main.go"), ("js", NODEJS / "examples/http-proxy.js"):

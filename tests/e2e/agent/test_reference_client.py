@@ -2,12 +2,15 @@
 
 import asyncio
 import contextlib
+import itertools
 import runpy
+import socket
 import time
 import types
 import unittest
 
 import pytest
+import uvloop
 
 from tests.e2e.agent.packages import EXAMPLES, AgentCase
 from tests.support.harness import WAIT_TIMEOUT_S, eventually, principal
@@ -15,6 +18,7 @@ from tests.support.harness import WAIT_TIMEOUT_S, eventually, principal
 pytestmark = pytest.mark.no_sanitizer
 
 lapse_session = types.SimpleNamespace(**runpy.run_path(EXAMPLES / "lapse_session.py"))
+sequence = itertools.count(1)
 
 
 class CountingAgent(lapse_session.Agent):
@@ -40,7 +44,8 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         self.access = {"subject": principal("dev1"), "spiffe_id": principal("dev1"), "resource": resource}
         self.grant = self.cluster.request_active(resource=resource, actions=["read"])
         self.stack = await self.enterAsyncContext(contextlib.AsyncExitStack())
-        self.client = await self.stack.enter_async_context(CountingAgent("reference", self.environment["LAPSE_AGENT"]))
+        self.program = f"reference-{next(sequence)}"
+        self.client = await self.stack.enter_async_context(CountingAgent(self.program, self.environment["LAPSE_AGENT"]))
         self.n_open = 0
 
     async def hold_session(self):
@@ -71,6 +76,56 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         await wait_until("the client opens another stream", lambda: self.client.n_streams > n_streams)
         await self.assert_revocation_is_enforced()
         self.assertEqual(await sessions, ["REVOKED"])
+
+    async def start_relay(self, denial):
+        """Returns the streams of a client whose session is relayed to a server that never responds."""
+        upstream = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+
+        async def forward(reader, writer):
+            with contextlib.suppress(lapse_session.Terminated):
+                async with self.client.session(**self.access, action="read") as session:
+                    self.n_open += 1
+                    await session.relay(reader, writer, *upstream.getsockname(), denial=denial)
+
+        server = await asyncio.start_server(forward, "127.0.0.1", 0)
+        self.addCleanup(server.close)
+        n_open = self.n_open
+        reader, writer = await asyncio.open_connection(*server.sockets[0].getsockname())
+        self.addCleanup(writer.close)
+        await wait_until("the relay has started", lambda: self.n_open > n_open)
+        return reader
+
+    async def test_a_client_without_a_response_receives_the_denial(self):
+        sessions = await self.open_sessions(1)
+        reader = await self.start_relay(lambda error: error.reason.encode())
+        await self.assert_revocation_is_enforced()
+        self.assertEqual((await reader.read(), await sessions), (b"REVOKED", ["REVOKED"]))
+
+    async def test_an_exception_in_a_callback_fails_only_its_session(self):
+        sessions = await self.open_sessions(1)
+        reader = await self.start_relay(lambda error: 1 / 0)
+        n_streams = self.client.n_streams
+        with self.assertLogs("lapse", "ERROR"):
+            await asyncio.to_thread(self.revoke, self.grant, code=5)
+        with self.assertRaises(ConnectionResetError):
+            await reader.read()
+        self.assertEqual((await sessions, self.client.n_streams), (["REVOKED"], n_streams))
+
+        # Neither a resumed stream nor a new run confirms the failed session.
+        for run_id in self.client._run_id, None:
+            n_streams, self.client._run_id = self.client.n_streams, run_id
+            self.client._stream.transport.abort()
+            await wait_until(
+                "the client is connected",
+                lambda: self.client.n_streams > n_streams and self.client._is_connected.is_set(),
+            )
+            await asyncio.to_thread(self.cluster.lapse, "oncall", "barrier", self.grant.id, code=5)
+        self.cluster.request_active(resource=self.access["resource"], actions=["read"])
+        self.n_open = 0
+        sessions = await self.open_sessions(1)
+        await self.stack.aclose()
+        self.assertEqual(await sessions, ["SHUTDOWN"])
+        await asyncio.to_thread(self.confirm_exits, self.program)
 
     async def test_a_session_survives_a_blocked_event_loop(self):
         sessions = await self.open_sessions(1)
@@ -112,3 +167,11 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         with self.assertRaisesRegex(lapse_session.Denied, "^BAD_REQUEST: token must be lps_"):
             async with self.client.session(token="lps_short", resource="web/reports", action="read"):
                 self.fail("the session has started")
+
+
+class ReferenceClientOnUvloop(ReferenceClient):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        asyncio.set_event_loop_policy(uvloop.EventLoopPolicy())
+        cls.addClassCleanup(asyncio.set_event_loop_policy, None)
