@@ -2,6 +2,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/lib/guard/ending_times.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/point/point.h"
 #include "net/tls/tls.h"
 
@@ -32,6 +33,7 @@ static lapse_result render_metrics(void *arg, struct buf *out)
     struct lapse_guard_status status;
     lapse_guard_get_status(point->guard, &status);
     const struct point_problems problems = copy_problems(point);
+    const struct guard_outages outages = guard_get_outages(point->guard);
     const struct {
         const char *name, *type, *help;
         double value;
@@ -43,6 +45,11 @@ static lapse_result render_metrics(void *arg, struct buf *out)
          "State of this enforcement point: 1 starting, 2 deciding (normal), 3 stale (lease expired), 4 fenced, 5 "
          "failed",
          status.state},
+        {"lapse_guard_outages_total", "counter",
+         "Times that this enforcement point has denied all access for lack of a lease, not counting its startup",
+         (double)outages.n},
+        {"lapse_guard_outage_seconds_total", "counter", "Total duration of the outages in lapse_guard_outages_total",
+         (double)outages.total_us / 1e6},
         {"lapse_guard_history_mismatch", "gauge",
          "1 if all access is denied because the cluster's history differs from the history that this point has "
          "recorded",
@@ -53,6 +60,7 @@ static lapse_result render_metrics(void *arg, struct buf *out)
          to_seconds(status.valid_for_ms)},
         {"lapse_guard_revision", "gauge", "Cluster revision that the grant cache has reached", (double)status.revision},
         {"lapse_guard_grants", "gauge", "Grants in the cache", (double)status.grants},
+        {"lapse_guard_grants_max", "gauge", "Capacity of the grant cache", point->config->grants_max},
         {"lapse_guard_sessions", "gauge", "[STABLE] Open sessions", (double)status.sessions},
         {"lapse_guard_resyncs_total", "counter", "Times that the grant cache was reloaded from a snapshot",
          (double)status.resyncs},

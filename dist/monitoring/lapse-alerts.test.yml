@@ -169,6 +169,17 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_guard_grants{instance="web1"}', values: 790x9 800x60}
+      - {series: 'lapse_guard_grants_max{instance="web1"}', values: 1000x70}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapsePointCacheNearlyFull",alertstate="firing"})'
+        eval_time: 9m
+      - expr: 'count(ALERTS{alertname="LapsePointCacheNearlyFull",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+
   # A single burst of rejections raises no alert. One rejection in two minutes does, if it continues.
   - interval: 30s
     input_series:

@@ -243,6 +243,13 @@ groups:
           summary: This enforcement point denies all access.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointdenyingall'
 
+      - alert: LapsePointCacheNearlyFull
+        expr: 100 * lapse_guard_grants / lapse_guard_grants_max >= 80
+        labels: {severity: warning}
+        annotations:
+          summary: This enforcement point's cache is 80% full, and it denies the grants that do not fit. Raise point.grants-max.
+          runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsepointcachenearlyfull'
+
       - alert: LapsePointHistoryMismatch
         expr: lapse_guard_history_mismatch >= 1
         labels: {severity: critical}

@@ -24,6 +24,12 @@ struct guard_position {
     uint64_t epoch, revision;
 };
 
+/* The periods after the first lease in which a guard has denied all access. */
+struct guard_outages {
+    uint64_t n;
+    int64_t total_us;
+};
+
 /* Like lapse_guard_open, but also applies `traits`. */
 lapse_result guard_open_with_traits(const struct lapse_guard_options *options, struct guard_traits traits,
                                     const struct lapse_guard_callbacks *callbacks, void *arg,
@@ -42,6 +48,8 @@ void guard_session_retain_grant(struct lapse_guard_session *session);
 /* Returns whether the guard could reach only one of several nodes at its last lease renewal. Any thread may call this
  * function. */
 bool guard_reaches_only_one_node(const struct lapse_guard *guard);
+/* Returns the outages so far, including one in progress. Any thread may call this function. */
+struct guard_outages guard_get_outages(struct lapse_guard *guard);
 /* Records that a user within its share was rejected, because other users have filled a capacity of the program. The
  * guard reports that as its problem for a minute. `capacity` is a static string. Any thread may call this function. */
 void guard_note_overload(struct lapse_guard *guard, const char *capacity);

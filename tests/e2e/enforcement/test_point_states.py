@@ -1,16 +1,21 @@
 """Tests the states of enforcement points, and the findings that `cluster status` and `cluster check` share."""
 
 import json
+import re
 import signal
 import time
 import unittest
 
 import pytest
 
+from tests.support import documents
 from tests.support.agent import Agent
-from tests.support.harness import FAKETIME, LONG_LEASES, Cluster, eventually, principal
+from tests.support.harness import FAKETIME, LONG_LEASES, Cluster, eventually, free_ports, principal
 from tests.support.point import Point
+from tests.support.proxies import fetch
 from tests.support.rebooting_cluster import RebootingCluster
+
+LEASE_S = 3
 
 
 class Health(unittest.TestCase):
@@ -66,6 +71,36 @@ class Health(unittest.TestCase):
         self.wait_for_point("web", state="connected", can_serve=True)
         self.wait_for_finding("point_silent", "point web", False)
         eventually("the count is reset", lambda: all(node.metric(silent) == 0 for node in cluster.nodes))
+
+    def test_an_agent_counts_the_outages_that_no_scrape_has_observed(self):
+        cluster = self.cluster = self.enterContext(Cluster(nodes=1))
+        (port,) = free_ports(1)
+        agent = Agent(cluster, "web", cluster.nodes, settings=f"[metrics]\nlisten = 127.0.0.1:{port}").start()
+        self.addCleanup(agent.stop)
+        agent.wait_for("NO_GRANT")
+        names = re.findall(r"lapse_\w+", documents.block("docs/guides/enforcement.md", "increase("))
+
+        def count_outages():
+            page = fetch(port, "/metrics")[2]
+            return [float(re.search(rf"(?m)^{name} (.*)", page)[1]) for name in names]
+
+        for frozen in cluster.nodes[0].process, agent.process:
+            began, (n, seconds) = time.monotonic(), count_outages()
+            frozen.send_signal(signal.SIGSTOP)
+            self.addCleanup(frozen.send_signal, signal.SIGCONT)
+            time.sleep(LEASE_S + 1)
+            frozen.send_signal(signal.SIGCONT)
+            agent.wait_for("NO_GRANT")
+            later_n, later_seconds = count_outages()
+            self.assertGreater(later_n, n)
+            self.assertTrue(1 <= later_seconds - seconds < time.monotonic() - began, (seconds, later_seconds))
+
+        def is_steady():
+            before = count_outages()
+            time.sleep(LEASE_S / 2)
+            return count_outages() == before
+
+        eventually("a renewal is no outage", is_steady)
 
     def test_a_point_reports_that_it_cannot_serve_without_a_write(self):
         cluster = self.cluster = self.enterContext(Cluster(nodes=3, settings=LONG_LEASES))

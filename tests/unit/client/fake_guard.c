@@ -275,6 +275,12 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
                                           .grants = guard->n_grants};
 }
 
+struct guard_outages guard_get_outages(struct lapse_guard *guard)
+{
+    (void)guard;
+    return (struct guard_outages){0};
+}
+
 bool guard_reaches_only_one_node(const struct lapse_guard *guard)
 {
     (void)guard;
