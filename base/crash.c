@@ -23,6 +23,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/descriptors.h"
 #include "base/fatal.h"
 #include "base/log_queue.h"
 #include "base/minmax.h"
@@ -244,6 +245,7 @@ void crash_install_handler(const char *name, const char *version)
 {
     static char stack[SIGNAL_STACK_SIZE];
     struct sigaction action = {.sa_sigaction = on_fatal_signal, .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
+    descriptors_occupy_standard();
     program.name = name;
     program.version = version;
     program.log_priority = log_priority(LOG_ERROR);

@@ -77,7 +77,7 @@ static lapse_result use_directory(const char *given, char dir[DEV_DIR_SIZE], str
         return lapse_fail(error, LAPSE_UNAVAILABLE, "--dir: cannot create %s: %s", given, strerror(errno));
     if (realpath(given, resolved) == NULL || stat(resolved, &status) != 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "--dir: %s: %s", given, strerror(errno));
-    if (!S_ISDIR(status.st_mode) || !file_is_private(&status))
+    if (!S_ISDIR(status.st_mode) || !file_is_private(resolved, &status))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           "--dir: %s must be a directory with mode 0700, because it stores private keys%s", given,
                           file_group_hint(&status));

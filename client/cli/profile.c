@@ -136,7 +136,7 @@ static lapse_result check_owner(const char *path, const struct stat *file, struc
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: the file belongs to another user, who could redirect your commands to another cluster",
                           path);
-    if (!file_is_private(file))
+    if (!file_is_private(path, file))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: other users can read or change the file; run: chmod 600 %s%s", path, path,
                           file_group_hint(file));

@@ -22,7 +22,7 @@ static lapse_result read_fd(int fd, const char *path, bool secret, struct buf *o
     /* A key must not be accessible to other users. Root may share a key with a group, as with Debian's ssl-cert
      * group. */
     const bool is_shared_by_root = status.st_uid == 0 && (status.st_mode & S_IRWXO) == 0;
-    if (secret && !file_is_private(&status) && !is_shared_by_root)
+    if (secret && !file_is_private(path, &status) && !is_shared_by_root)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the key %s can be read by others; restrict it with chmod 600%s", path,
                           file_group_hint(&status));

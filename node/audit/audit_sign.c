@@ -73,7 +73,7 @@ static lapse_result check_mode(FILE *file, const char *path, struct lapse_error 
     if (fstat(fileno(file), &about) != 0 || !S_ISREG(about.st_mode))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s is not a regular file: restore the node's original key",
                           path);
-    if (!file_is_private(&about))
+    if (!file_is_private(path, &about))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s is accessible to other users (mode %03o): run chmod 600 on it. If the key may have been "
                           "read, move it away so that a new key is generated%s",

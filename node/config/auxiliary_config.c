@@ -35,7 +35,7 @@ lapse_result private_file_open(const char *file, FILE **stream, struct lapse_err
     int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (fd < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s", file);
-    if (fstat(fd, &state) != 0 || !S_ISREG(state.st_mode) || !file_is_private(&state)) {
+    if (fstat(fd, &state) != 0 || !S_ISREG(state.st_mode) || !file_is_private(file, &state)) {
         (void)close(fd);
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "%s must be a file that other users cannot access (chmod 600)%s", file,

@@ -26,7 +26,7 @@ static lapse_result check_file(const char *setting, const char *path, struct lap
 static lapse_result check_key(const char *path, struct lapse_error *error)
 {
     struct stat status;
-    if (stat(path, &status) == 0 && !file_is_private(&status))
+    if (stat(path, &status) == 0 && !file_is_private(path, &status))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "tls.key: %s is accessible to other users; run: chmod 600 %s%s", path, path,
                           file_group_hint(&status));

@@ -296,7 +296,7 @@ static lapse_result check_private(int fd, const char *path, struct lapse_error *
                           "%s belongs to another user; run the command as its owner (runuser -u USER -- lapsed ...), "
                           "or change the owner with chown",
                           path);
-    if (!file_is_private(&stat))
+    if (!file_is_private(path, &stat))
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           "%s is accessible to other users; restrict it with chmod 0700%s", path,
                           file_group_hint(&stat));
