@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/cli_flags.h"
+#include "base/descriptors.h"
 #include "base/limits.h"
 #include "base/openssl_check.h"
 #include "bench/lapse/points_host.h"
@@ -495,6 +496,20 @@ static bool takes_effect(const struct scenario *scenario, bool has_endpoints, co
            ((scenario->needs & NEEDS_NO_SYSTEM) == 0 && lists_flag(of_system, name));
 }
 
+static void print_scenario_help(const struct scenario *scenario)
+{
+    const struct cli_flag *const tables[] = {scenario_flags, other_flags};
+    struct cli_flag flags[ARRAY_LEN(scenario_flags) + ARRAY_LEN(other_flags)] = {0}, *next = flags;
+    for (size_t i = 0; i < ARRAY_LEN(tables); i++)
+        for (const struct cli_flag *flag = tables[i]; flag->name != NULL; flag++)
+            if (takes_effect(scenario, true, flag->name) ||
+                (takes_effect(scenario, false, flag->name) && strcmp(flag->name, "endpoints") != 0))
+                *next++ = *flag;
+    printf("Usage: lapse-bench %s [FLAGS]\n\n", scenario->name);
+    print_scenario(scenario);
+    cli_flags_print(stdout, "Flags", flags);
+}
+
 static int check_flags(const struct command_line *line)
 {
     const struct scenario *scenario = line->scenario;
@@ -640,19 +655,26 @@ int main(int argc, char **argv)
 {
     static struct command_line line;
     struct lapse_error error;
+    descriptors_occupy_standard();
     if (argc > 1 && strcmp(argv[1], POINTS_HOST_COMMAND) == 0)
         return points_host_main(argc, argv);
     line.flags = (struct cli_flags){.tables = {scenario_flags, other_flags}, .operand_name = "scenario"};
     if (!lapse_is_ok(cli_flags_parse(&line.flags, argc - 1, argv + 1, &error)))
         return usage_error("%s", error.message);
-    if (print_information(&line.flags))
-        return EXIT_SUCCESS;
     const char *name = line.flags.operand;
+    if (name == NULL && print_information(&line.flags))
+        return EXIT_SUCCESS;
     if (name == NULL)
         return usage_error("specify exactly one scenario");
     line.scenario = scenario_find(name);
     if (line.scenario == NULL)
         return usage_error("unknown scenario \"%s\"", name);
+    if (cli_flags_given(&line.flags, "help")) {
+        print_scenario_help(line.scenario);
+        return EXIT_SUCCESS;
+    }
+    if (print_information(&line.flags))
+        return EXIT_SUCCESS;
     if (!lapse_is_ok(openssl_check_providers(&error)))
         return usage_error("%s", error.message);
     int code = read_flags(&line);
