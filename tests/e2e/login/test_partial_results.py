@@ -171,7 +171,8 @@ class Restore(unittest.TestCase):
 
         command = "cluster", "open", "--old-nodes-stopped", "--export", export
         self.assertRegex(
-            cluster.output("operator", *command, code=10), "(?s)POLICY_APPLIED freeze.*--accept-missing-changes"
+            cluster.output("operator", *command, code=10),
+            "(?s)POLICY_APPLIED freeze.*--until committed.*--accept-missing-changes",
         )
         self.assertIn("lapse cluster open", cluster.output("dev1", "list", code=10))
         apply = "operator", "policy", "apply", policy
