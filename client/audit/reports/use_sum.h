@@ -18,7 +18,7 @@ bool use_sum_add(json_t *sum, const json_t *event);
 void use_sum_layout(struct layout *layout, const json_t *sum, const char *none);
 
 /* The name of the check of the evidence that reports the uses without a session. */
-#define USE_SUM_CHECK "Short sessions"
+#define USE_SUM_CHECK "Unrecorded uses"
 #define USE_SUM_TEXT_SIZE 256
 /* Writes the detail of that check for `n` uses, and returns `out`. */
 const char *use_sum_describe_counted(int64_t n, char out[USE_SUM_TEXT_SIZE]);

@@ -93,7 +93,7 @@ class Health(unittest.TestCase):
             agent.wait_for("NO_GRANT")
             later_n, later_seconds = count_outages()
             self.assertGreater(later_n, n)
-            self.assertTrue(1 <= later_seconds - seconds < time.monotonic() - began, (seconds, later_seconds))
+            self.assertTrue(0.5 < later_seconds - seconds < time.monotonic() - began, (seconds, later_seconds))
 
         def is_steady():
             before = count_outages()

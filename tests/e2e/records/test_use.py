@@ -71,7 +71,7 @@ class Use(UseCase):
         )
         self.assertRegex(
             self.cluster.lapse("dev1", "evidence", revoked, code=None).stdout,
-            r"(?s)The evidence is.*Short sessions: 7 uses were only counted.*Requester.*7 times at web, from",
+            r"(?s)The evidence is.*Unrecorded uses: 7 uses were only counted.*Requester.*7 times at web, from",
         )
         self.assertIn(
             "7 times at web, from", self.cluster.output("auditor", "audit", "who", "web/revoked", "--from", "-1h")

@@ -319,11 +319,11 @@ Test(evidence, G9_uses_without_a_session_are_reported_as_only_counted)
     add_uses(evidence, 1000, "a", SESSIONS - 5);
     add_uses(evidence, 1001, "b.example", 1);
     json_t *document = evidence_document(evidence, &proof, T0);
-    expect_check_detail(document, "Short sessions", "1 use was only counted");
+    expect_check_detail(document, "Unrecorded uses", "1 use was only counted");
     json_decref(document);
     add_uses(evidence, 1002, "a", 5 + 2);
     document = evidence_document(evidence, &proof, T0);
-    expect_check_status(document, "Short sessions", "COUNTED");
+    expect_check_status(document, "Unrecorded uses", "COUNTED");
     expect_eq(audit_number(document, "uses_without_session"), 3);
     json_decref(document);
     evidence_free(evidence);
@@ -331,7 +331,7 @@ Test(evidence, G9_uses_without_a_session_are_reported_as_only_counted)
     evidence = busy_grant(SESSIONS, false);
     add_uses(evidence, 1000, "a", SESSIONS);
     document = evidence_document(evidence, &proof, T0);
-    expect_check_status(document, "Short sessions", "no such check");
+    expect_check_status(document, "Unrecorded uses", "no such check");
     json_decref(document);
     evidence_free(evidence);
 }
