@@ -1,5 +1,6 @@
 /* A Spin model of docs/design/leases.md. Property: once a barrier is complete, the enforcement point does not hold both a
- * lease and a cache that has the revoked grant.
+ * lease and a cache that has the revoked grant. A second property: no leader ends an instance within one lease duration of
+ * its activation.
  *
  *   point <--point lease-- node <--node lease, admission-- leader --> the instance ends, the barrier completes
  *                               --------- report -------->
@@ -45,6 +46,8 @@
 #define P10 21        /* A point that a barrier has skipped gets no lease until it has received its activation. */
 #define P1_ENDED 22   /* A node does not register an instance that already has a cache. */
 #define P1_CACHE 23   /* A guard without a lease discards its cache if its instance may have been registered again. */
+#define P10_FIRST 24  /* The leader waits for one lease duration after it has applied an activation. */
+#define P10_TERM 25   /* A new leader starts that wait again. */
 
 #ifndef LEFT_OUT
 #define LEFT_OUT 0
@@ -95,9 +98,11 @@ bool won;
 bool complete = true, session = true; /* The node has reported in this term, and its current process has reported. */
 bool lets;                            /* The leader has admitted the point. */
 byte earlier, reported, leased;       /* Remaining point leases: from earlier terms, as reported, and under the last node lease. */
+byte first;                           /* Remaining time in which the instance may obtain its first lease. */
 bool proposed;                        /* The end of the instance has been proposed. */
 bool lost;                            /* It was proposed in term 1, but is not in the log of term 2. */
 
+byte young; /* Remaining time of one lease duration since the activation. Only the second property reads it. */
 bool missed; /* Some clocks have missed a tick. This happens at most once in a run. */
 byte allowed;
 
@@ -129,12 +134,19 @@ inline tick(point_and_old_leader, node)
     fi;
     DOWN(earlier);
     DOWN(reported);
-    DOWN(leased)
+    DOWN(leased);
+    DOWN(first);
+    DOWN(young)
+}
+
+inline activate()
+{
+    registered = 1 + won; young = L; first = (RULE(P10_FIRST) -> L : 0)
 }
 
 inline register_again()
 {
-    registered = 1 + won; ended = false; decided = false
+    activate(); ended = false; decided = false
 }
 
 #define EARLIER_RAN_OUT (!RULE(P7_TERM) || earlier <= (far && RULE(P7_FAR) -> 0 : MORE))
@@ -152,7 +164,7 @@ active proctype steps()
     :: d_step { !missed -> missed = true; tick(false, false) }
 
     /* --- The log -------------------------------------------------------------------------------------------------- */
-    :: d_step { registered == 0 -> registered = 1 + won }
+    :: d_step { registered == 0 -> activate() }
     :: d_step { revoked == 0 -> revoked = 1 + won; awaited = (registered > 0); done = (registered == 0 || ended) }
     /* The store has forgotten the ended instance, and registers it again. A complete barrier does not wait for it. */
     :: d_step { ended && second == 0 -> second = 1; register_again() }
@@ -204,6 +216,7 @@ active proctype steps()
     /* --- A new leader is elected. The old leader's proposal is either in its log or lost -------------------------- */
     :: d_step { !won ->
         won = true; complete = false; session = false; lets = false; reported = 0; leased = 0;
+        first = (registered > 0 && RULE(P10_TERM) -> L : 0);
         earlier = WAIT(X + LN_FAR + L); lost = (proposed && !RULE(P8_TERM)); proposed = false }
 
     /* --- The current leader --------------------------------------------------------------------------------------- */
@@ -223,8 +236,8 @@ active proctype steps()
     :: d_step { old_report > 0 ->
         lets = false; reported = (old_report > 1 -> WAIT(old_report - 1) : 0); old_report = 0 }
     /* The leader decides LEASE_EXPIRED, for this revocation or an earlier one. */
-    :: d_step { registered > 0 && !OVER && (complete -> REPORTED_RAN_OUT && LEASED_RAN_OUT : EARLIER_RAN_OUT) ->
-        proposed = true; decided = !won }
+    :: d_step { registered > 0 && !OVER && first == 0 && (complete -> REPORTED_RAN_OUT && LEASED_RAN_OUT : EARLIER_RAN_OUT) ->
+        assert(young == 0); proposed = true; decided = !won }
 
     :: applied && !awaited && !ended && second == 0 && promise == 0 && pong == 0 -> break /* No further lease follows. */
     od

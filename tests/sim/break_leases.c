@@ -43,8 +43,12 @@ WRAP(void, lease_leader_flush, (struct lease_leader * leader, int64_t now_us))
     __real_lease_leader_flush(leader, now_us);
     for (uint32_t i = 0; i < LIMIT_PEERS && planted == LEASE_BROKEN_NODE; i++)
         leader->slots[i].grant_us = NEVER;
-    if (planted != LEASE_BROKEN_ADMISSION)
+    if (planted != LEASE_BROKEN_ADMISSION && planted != LEASE_BROKEN_TERM)
         return;
-    for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next)
-        point->admitted = 0;
+    for (struct lease_point *point = leader->points; point != NULL; point = point->hh.next) {
+        if (planted == LEASE_BROKEN_ADMISSION)
+            point->admitted = 0;
+        else
+            point->floor_us = NEVER; /* The wait for a first lease would hide most of the omitted wait. */
+    }
 }

@@ -184,6 +184,16 @@ static void forget_expiry_without_cache(struct random_id instance)
             history.expired_leases[i] = history.expired_leases[--history.n_expired_leases];
 }
 
+/* Checks that an instance whose lease has expired had the time to obtain one (P10). The margin is for clock drift. */
+static void check_first_lease(const struct point *point)
+{
+    const struct recorded_event *activation = &history.events[point->activation_revision];
+    const int64_t active_us = sim_now_us() - activation->applied_us;
+    if (activation->type == STORE_EVENT_POINT_ACTIVATED && active_us < point->lease_ms * 950ll)
+        oracle_report(AVAILABLE, "%.*s is deregistered %" PRId64 " ms after its activation", (int)point->id.len,
+                      (const char *)point->id.data, active_us / MILLISECOND);
+}
+
 static void record_event(const struct store_event *event, int64_t now_ms)
 {
     CHECK(event->revision == history.revision + 1 && event->revision < REVISIONS_MAX);
@@ -223,6 +233,8 @@ static void record_event(const struct store_event *event, int64_t now_ms)
         CHECK(history.n_expired_leases < ARRAY_LEN(history.expired_leases));
         history.expired_leases[history.n_expired_leases++] = event->point->instance;
         oracle_check_leases();
+        if (event->point->ended != POINT_END_LEFT_OPEN)
+            check_first_lease(event->point);
     }
 }
 

@@ -953,6 +953,33 @@ Test(lease, a_fenced_instance_without_a_stream_ends_immediately)
     fence_absent_instance(LIMIT_POINT_CHANGES);
 }
 
+/* Activates an instance that has no stream, and so neither an admission nor a lease. Returns the milliseconds for
+ * which a revocation then waits. */
+static int64_t wait_for_first_lease(bool changes_leader)
+{
+    struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
+    struct command command = fixture_register("p1", 999, "db/prod/*");
+    command.register_point.feature_level = store_level(world_leader(world)->store);
+    command.register_point.synchronizing = true;
+    world_commit(world, &command);
+    world_run(world, 2 * FAR_MS_MAX);
+    command = fixture_activate_point(999);
+    world_commit(world, &command);
+    if (changes_leader)
+        world_elect(world, 1);
+    const int64_t waited_ms = world_wait(world, world_revoke(world), 2 * FAR_MS_MAX);
+    finish_scenario(world);
+    return waited_ms;
+}
+
+Test(lease, G11_an_activated_instance_has_one_lease_duration_to_obtain_its_first_lease)
+{
+    for (int changes_leader = 0; changes_leader < 2; changes_leader++) {
+        const int64_t waited_ms = wait_for_first_lease(changes_leader);
+        expect(waited_ms >= LEASE_MS - 100 && waited_ms <= LEASE_MS_MAX, "waited for %lld ms", (long long)waited_ms);
+    }
+}
+
 Test(lease, points_of_one_node_share_their_receipts)
 {
     struct world *world = new_quiet_world(LEASE_BROKEN_NOTHING);
