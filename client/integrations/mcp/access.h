@@ -126,7 +126,7 @@ void mcp_authz_close_sessions(struct mcp_authz *authz, enum lapse_tool_call_outc
 /* The guard sessions of the calls that one server process has completed. They stay open while the process runs, because
  * a tool may have left a background job. A zeroed struct is empty. */
 struct mcp_retained {
-    struct mcp_authz *authorizations; /* mcp_authz_may_pass and mcp_authz_set_running accept this list. */
+    struct mcp_authz *authorizations; /* mcp_authz_may_pass, _get_status and _set_running accept this list. */
     uint32_t n;
 };
 /* Records the outcome of a permitted call, and moves its sessions to `retained`. This replaces mcp_authz_close_sessions
@@ -134,14 +134,6 @@ struct mcp_retained {
  * outcome CANCEL_REQUESTED, the call's record stays open until mcp_retained_close, and `advisory` must be static. */
 void mcp_retained_add(struct mcp_retained *retained, struct mcp_authz *authz, enum lapse_tool_call_outcome outcome,
                       const char *advisory);
-struct mcp_retained_status {
-    bool has_expired; /* A session's grant has expired, is used up, or was completed. */
-    bool has_revoked; /* A session has lost access for any other reason, such as a revocation or a lock. */
-    int64_t left_ms;  /* Time until the next session loses access; INT64_MAX if none has access. */
-};
-struct mcp_retained_status mcp_retained_get_status(const struct mcp_retained *retained);
-/* Reports the sessions that have lost access as exposures, until mcp_retained_close. */
-void mcp_retained_expose(struct mcp_retained *retained, const char *reason);
 /* Closes all sessions, and records `outcome` for the calls whose records are open. `failure` is NULL if all processes
  * of the server are dead (see lapse_guard_session_result). */
 void mcp_retained_close(struct mcp_retained *retained, enum lapse_tool_call_outcome outcome, const char *failure);

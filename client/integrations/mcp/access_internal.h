@@ -129,7 +129,6 @@ struct mcp_authz {
     struct lapse_error refusal; /* Why the cluster refused a use of `refused_use_grant`, or an extension. */
     struct mcp_uses *uses;
     bool is_last_use;
-    bool is_exposed;      /* mcp_retained_expose has reported the authorization's sessions. */
     bool is_unfinished;   /* The authorization is retained, and its call has no outcome yet. */
     const char *advisory; /* For the record of an unfinished call. */
     char reported_denials[MCP_AGENT_REPORTED_DENIALS]

@@ -3,7 +3,6 @@
  * A call's sessions are not closed and started again, so no revocation can be missed in between. Only their records in
  * the cluster are completed. */
 #include "base/check.h"
-#include "base/minmax.h"
 #include "client/integrations/mcp/access_internal.h"
 #include "client/lib/guard/deferred_sessions.h"
 
@@ -45,44 +44,6 @@ void mcp_retained_add(struct mcp_retained *retained, struct mcp_authz *authz, en
     }
 }
 
-/* Updates `total` with one session, which may be NULL. */
-static void add_status(struct mcp_retained_status *total, struct lapse_guard_session *session)
-{
-    struct lapse_guard_session_status status;
-    if (session == NULL)
-        return;
-    lapse_guard_session_get_status(session, &status);
-    const char *reason = status.end_reason;
-    if (reason == NULL)
-        total->left_ms = min_i64(total->left_ms, status.left_ms);
-    else if (strcmp(reason, "EXPIRED") == 0 || strcmp(reason, "EXHAUSTED") == 0 || strcmp(reason, "COMPLETED") == 0)
-        total->has_expired = true;
-    else
-        total->has_revoked = true;
-}
-
-struct mcp_retained_status mcp_retained_get_status(const struct mcp_retained *retained)
-{
-    struct mcp_retained_status total = {.left_ms = INT64_MAX};
-    for (const struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next) {
-        add_status(&total, authz->session);
-        add_status(&total, authz->token_session);
-    }
-    return total;
-}
-
-void mcp_retained_expose(struct mcp_retained *retained, const char *reason)
-{
-    for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next) {
-        struct lapse_guard_session *const sessions[] = {authz->session, authz->token_session};
-        for (size_t i = 0; i < ARRAY_LEN(sessions); i++)
-            if (sessions[i] != NULL && !lapse_guard_session_is_valid(sessions[i])) {
-                lapse_guard_session_failed(sessions[i], reason);
-                authz->is_exposed = true;
-            }
-    }
-}
-
 static void close_retained(struct mcp_authz *authz, enum lapse_tool_call_outcome outcome, const char *failure)
 {
     struct lapse_guard_session_result result = {
@@ -96,10 +57,6 @@ static void close_retained(struct mcp_authz *authz, enum lapse_tool_call_outcome
 
 void mcp_retained_close(struct mcp_retained *retained, enum lapse_tool_call_outcome outcome, const char *failure)
 {
-    /* Resolve the exposures first, because the guard confirms a revocation as soon as the other sessions are closed. */
-    for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next)
-        if (authz->is_exposed)
-            close_retained(authz, outcome, failure);
     for (struct mcp_authz *authz = retained->authorizations; authz != NULL; authz = authz->next)
         close_retained(authz, outcome, failure);
     mcp_authz_free(retained->authorizations);

@@ -41,12 +41,11 @@ void mcp_call_renew_cancelled(struct mcp_call *call)
 }
 
 /* Returns why the session's server must be terminated now, or NULL. */
-static const char *find_reason_to_kill(const struct mcp_session *session, const struct mcp_retained_status *status,
-                                       bool is_busy)
+static const char *find_reason_to_kill(const struct mcp_session *session, bool is_busy)
 {
     if (session->front == NULL)
         return "the session was closed";
-    if (status->has_revoked || (status->has_expired && !is_busy))
+    if (!mcp_authz_may_pass(session->retained.authorizations))
         return "an earlier call of this server has lost its access";
     if (session->retained.n > (is_busy ? 2 : 1) * LIMIT_MCP_RETAINED)
         return "the server has run calls for too many grants and resources";
@@ -59,16 +58,11 @@ void mcp_session_check_retained(struct mcp_session *session)
     if (retained->n == 0)
         return;
     const bool is_busy = has_valid_call(session);
-    const struct mcp_retained_status status = mcp_authz_may_pass(retained->authorizations)
-                                                  ? (struct mcp_retained_status){0}
-                                                  : mcp_retained_get_status(retained);
-    const char *reason = find_reason_to_kill(session, &status, is_busy);
+    const char *reason = find_reason_to_kill(session, is_busy);
     const bool is_in_use = is_busy || clock_boot_ms() - session->retained_at_ms < LIMIT_MCP_RETAINED_RENEWAL_MS;
     mcp_authz_set_running(retained->authorizations, reason == NULL && is_in_use);
     if (reason != NULL)
         session->core->options.server_ops->kill(session->link, reason);
-    else if (status.has_expired)
-        mcp_retained_expose(retained, "the MCP server that ran this call is still running calls under other grants");
 }
 
 void mcp_core_check_retained(struct mcp_core *core)
@@ -80,7 +74,7 @@ void mcp_core_check_retained(struct mcp_core *core)
 
 int64_t mcp_session_retained_ms(const struct mcp_session *session)
 {
-    return session->retained.n == 0 ? -1 : mcp_retained_get_status(&session->retained).left_ms;
+    return session->retained.n == 0 ? -1 : mcp_authz_get_status(session->retained.authorizations).left_ms;
 }
 
 void mcp_server_exited(struct mcp_session *session, enum mcp_stop_outcome stop_outcome, const char *reason)

@@ -163,30 +163,16 @@ class Jobs(WithServer):
         again = agent.request("job")
         self.assertEqual(again.manual_approval_reason, "the same access was denied or revoked before")
 
-    def test_G5_the_job_of_an_expired_grant_is_an_exposure_until_the_valid_calls_of_its_server_have_finished(self):
+    def test_G3_a_valid_call_does_not_keep_the_job_of_an_ended_grant_running(self):
         agent = Agent(self.start("expiry", tls=True))
-        waiting = self.begin_waiting(agent)
-        grant = agent.request("job")
-        agent.gateway.catch_up(grant.id, agent.user)
-        job = agent.start_job()
-        cluster.lapse(agent.user, "drop", grant.id, code=None)
-        eventually("the gateway reports the job", lambda: cluster.exposures("mcp-expiry"))
-        stop_access("lock", "resource", "mcp/expiry/job", code=5)
-        self.assertTrue(is_alive(job))
-        self.finish_waiting(agent, waiting)
-        eventually("the gateway resolves the exposure", lambda: not cluster.exposures("mcp-expiry"))
-        self.assertFalse(is_alive(job))
-
-    def test_a_revocation_succeeds_although_the_job_of_an_expired_grant_is_an_exposure(self):
-        agent = Agent(self.start("exposed", tls=True))
         self.begin_waiting(agent)
         grant = agent.request("job")
         agent.gateway.catch_up(grant.id, agent.user)
         job = agent.start_job()
+        self.assertTrue(is_alive(job))
         cluster.lapse(agent.user, "drop", grant.id, code=None)
-        eventually("the gateway reports the job", lambda: cluster.exposures("mcp-exposed"))
-        stop_access("revoke", agent.task)
-        self.assertFalse(is_alive(job))
+        eventually("the job has exited", lambda: not is_alive(job))
+        stop_access("lock", "resource", "mcp/expiry/job")
 
     def cancel_waiting(self, agent, tool):
         """Starts a call that ignores its cancellation, and disconnects."""
@@ -207,20 +193,18 @@ class Jobs(WithServer):
         self.assertEqual(cluster.exposures("mcp-extended"), [])
         self.finish_waiting(agent, waiting)
 
-    def test_G5_a_cancelled_call_without_a_grant_is_an_exposure_until_the_valid_calls_have_finished(self):
+    def test_G3_a_valid_call_does_not_keep_a_cancelled_call_without_a_grant_running(self):
         agent = Agent(self.start("cancelled", tls=True))
-        server, valid, grant = agent.call("pid"), self.begin_waiting(agent), agent.request("pause")
+        server, _, grant = agent.call("pid"), self.begin_waiting(agent), agent.request("pause")
         agent.gateway.catch_up(grant.id, agent.user)
         self.cancel_waiting(agent, "pause")
         agent.call("pid")  # The gateway has now noticed the disconnect.
         cluster.lapse(agent.user, "drop", grant.id, code=None)
-        eventually("the gateway reports the call", lambda: cluster.exposures("mcp-cancelled"))
-        stop_access("lock", "resource", "mcp/cancelled/pause", code=5)
-        self.assertTrue(is_alive(server))
-        self.finish_waiting(agent, valid)
-        eventually("the gateway resolves the exposure", lambda: not cluster.exposures("mcp-cancelled"))
-        self.assertFalse(is_alive(server))
-        self.assertEqual(agent.gateway.metric('lapse_mcp_calls_total{outcome="killed"}'), 1)
+        eventually("the server has exited", lambda: not is_alive(server))
+        eventually(
+            "both calls are killed", lambda: agent.gateway.metric('lapse_mcp_calls_total{outcome="killed"}') == 2
+        )
+        stop_access("lock", "resource", "mcp/cancelled/pause")
 
     def test_G8_expensive_messages_get_only_a_share_of_the_loop_and_none_is_rejected(self):
         """The messages arrive while the gateway is frozen, so the order of the responses shows how it shares time."""

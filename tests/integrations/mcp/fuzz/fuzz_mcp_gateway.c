@@ -214,19 +214,6 @@ void __wrap_mcp_retained_add(struct mcp_retained *retained, struct mcp_authz *au
     retained->n++;
 }
 
-WRAP(mcp_retained_get_status);
-struct mcp_retained_status __wrap_mcp_retained_get_status(const struct mcp_retained *retained)
-{
-    const bool is_lost = !__wrap_mcp_authz_may_pass(retained->authorizations), is_odd = retained->n % 2 != 0;
-    return (struct mcp_retained_status){.has_revoked = is_lost && is_odd, .has_expired = is_lost && !is_odd};
-}
-
-WRAP(mcp_retained_expose);
-void __wrap_mcp_retained_expose(struct mcp_retained *retained, const char *reason)
-{
-    CHECK(retained->n > 0 && reason != NULL);
-}
-
 WRAP(mcp_retained_close);
 void __wrap_mcp_retained_close(struct mcp_retained *retained, enum lapse_tool_call_outcome outcome, const char *failure)
 {
