@@ -42,8 +42,8 @@ void guard_register(struct lapse_guard *guard);
 lapse_result guard_session_begin_since(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                        struct guard_position admitted, struct lapse_guard_decision *decision,
                                        struct lapse_guard_session **session, struct lapse_error *error) LAPSE_MUST_USE;
-/* Keeps this guard from exhausting the session's grant until the session is closed. Call it for a session that starts
- * before its use is consumed. Any thread may call this function. */
+/* Keeps this guard from exhausting the session's grant until the session is closed, even if it is not the session of
+ * the last use. Any thread may call this function. */
 void guard_session_retain_grant(struct lapse_guard_session *session);
 /* Returns whether the guard could reach only one of several nodes at its last lease renewal. Any thread may call this
  * function. */
