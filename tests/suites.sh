@@ -29,12 +29,14 @@ suite e2e        --full  'build npm'   'Real clusters with real clients and web 
 suite integrations --full 'build npm'  'The integrations with real clusters, databases, sshd and sudo'
 suite fault      --full  'build npm'   'Attacks, partitions and failing disks against real clusters'
 suite chaos      --full  'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
+suite sessions   --full  'root build npm' 'Random sessions at real agents, for a minute' tests/sessions/run.sh
 suite repository --full  'build'       'Includes, links, documents and the test runner'
 suite lint       --full  'npm'         'Formatters and linters for C, Python, shell and JavaScript' scripts/lint
 suite seeds      --all   'build'       'The simulations of the guarantees with new seeds'
 suite libfuzzer  --all   'tools'       'Every fuzz target under libFuzzer' tests/fuzz/libfuzzer.sh
 suite enumerations --all 'root build'  'Every method, field or combination of which --full tests a sample'
 suite linearizability --all 'root build' 'Porcupine on the histories of gRPC clients and agents under faults' tests/linearizability/run.sh
+suite sessions-long --all 'root build npm' 'Random sessions with new seeds, half of the time with faults' tests/sessions/search.sh
 suite power      --all   'root build'  'Power cuts of real nodes and commands on ext4, XFS and btrfs' tests/power/run.sh
 suite libraft    --all   'tools'       'The simulators with assertions and sanitizers in libraft' tests/analysis/libraft.sh
 suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh

@@ -21,7 +21,10 @@ GENERATED_DIRECTORIES = {
 # The integrations, their tests, and the suites that test a complete installation. Everything else is the core.
 OUTSIDE_CORE = (
     INTEGRATIONS,
-    *(f"tests/{name}" for name in ("integrations", "chaos", "archive", "containers", "kubernetes", "machines")),
+    *(
+        f"tests/{name}"
+        for name in ("integrations", "chaos", "sessions", "archive", "containers", "kubernetes", "machines")
+    ),
 )
 IMPORT = re.compile(r"^\s*(?:from ([\w.]+) )?import \(?\s*([\w., ]+)", re.M)
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', re.M)

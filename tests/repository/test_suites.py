@@ -171,7 +171,8 @@ class Jobs(Project):
         self.assertEqual(self.list_suites(".ci/run"), full)
         self.assertCountEqual([suite for job in jobs for suite in self.list_suites(".ci/run", job)], full)
         self.assertEqual(
-            self.list_suites(".ci/run", *scheduled)[:4], ["seeds", "libfuzzer", "enumerations", "linearizability"]
+            self.list_suites(".ci/run", *scheduled)[:5],
+            ["seeds", "libfuzzer", "enumerations", "linearizability", "sessions-long"],
         )
 
     def test_wrong_arguments_are_rejected(self):

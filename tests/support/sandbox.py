@@ -1,4 +1,4 @@
-"""Runs a chaos test in its own namespaces, so that the kernel cleans up after it.
+"""Runs a test in its own namespaces, so that the kernel cleans up after it.
 
     test program (outside)  waits, and removes the empty mount point
       sh (process 1)        reaps orphans; when it exits, the kernel kills every process in the PID namespace
@@ -51,7 +51,7 @@ def command(module, *options):
 
 def run(main):
     """Runs this program again in a sandbox, calls `main` there, and exits with the code that `main` returns."""
-    logs = Logs("chaos")
+    logs = Logs(os.path.basename(os.path.dirname(sys.argv[0])))
     if is_inside():
         prepare_process()
         leave(main())

@@ -78,7 +78,11 @@ class Link:
     def accept(self):
         while True:
             client = self.listener.accept()[0]
-            server = socket.create_connection((self.node.host, self.node.client_port))
+            try:
+                server = socket.create_connection((self.node.host, self.node.client_port))
+            except OSError:  # The node is not running.
+                client.close()
+                continue
             self.sockets += client, server
             for source, target in (client, server), (server, client):
                 chunks = queue.Queue()
@@ -107,3 +111,23 @@ class Link:
         for connection in self.sockets:
             with connection, contextlib.suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)
+
+
+class GatedLink(Link):
+    """Delivers no data while `forwards` is clear, and none on new connections while `connects` is clear."""
+
+    def __init__(self, node):
+        self.forwards, self.connects = threading.Event(), threading.Event()
+        self.heal()
+        super().__init__(node)
+
+    def heal(self):
+        self.forwards.set()
+        self.connects.set()
+
+    def send(self, chunks, target, is_limited):
+        self.connects.wait()
+        for _, data in iter(chunks.get, None):
+            self.forwards.wait()
+            target.sendall(data)
+        target.shutdown(socket.SHUT_RDWR)

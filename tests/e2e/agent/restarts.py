@@ -16,7 +16,7 @@ from tests.support import harness
 from tests.support.agent import Agent
 from tests.support.harness import LAPSE, eventually, free_ports, principal
 from tests.support.proxies import fetch, replace
-from tests.support.subscriber import Link
+from tests.support.subscriber import GatedLink
 
 AGENT = LAPSE.with_name("lapse-agent")
 JSON = {"Content-Type": "application/json"}
@@ -62,26 +62,6 @@ def is_closed(client):
     poller = select.poll()
     poller.register(client, select.POLLRDHUP)
     return bool(poller.poll(0))
-
-
-class GatedLink(Link):
-    """Delivers no data while `forwards` is clear, and none on new connections while `connects` is clear."""
-
-    def __init__(self, node):
-        self.forwards, self.connects = threading.Event(), threading.Event()
-        self.heal()
-        super().__init__(node)
-
-    def heal(self):
-        self.forwards.set()
-        self.connects.set()
-
-    def send(self, chunks, target, is_limited):
-        self.connects.wait()
-        for _, data in iter(chunks.get, None):
-            self.forwards.wait()
-            target.sendall(data)
-        target.shutdown(socket.SHUT_RDWR)
 
 
 class Site(contextlib.ExitStack):

@@ -1,0 +1,267 @@
+"""Runs random sessions at real agents, and checks at the sockets that each stream ends when its access ends, and not
+before. docs/internals/testing.md#random-sessions describes the test. It requires root."""
+
+import argparse
+import collections
+import concurrent.futures
+import contextlib
+import itertools
+import os
+import random
+import re
+import resource
+import signal
+import threading
+import time
+import traceback
+import uuid
+
+import grpc
+
+from tests.sessions import generators
+from tests.sessions.episode import Episode
+from tests.sessions.model import RESTART_PAUSE_S, Barriers, Disturbance, find_overlap
+from tests.sessions.points import Program, start_points
+from tests.sessions.traffic import Application
+from tests.support import network, sandbox
+from tests.support.harness import WAIT_TIMEOUT_S, eventually, message
+from tests.support.login_cluster import Issuer, LoginCluster
+
+DEFAULT_SECONDS = 50  # The last episodes take about 10 s more.
+DEFAULT_SEED = 1
+EPISODES_AT_ONCE = 8
+BARRIER_INTERVAL_S = 0.1
+RETRIED_CODES = grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED
+POLICY = """policy: barriers
+rules:
+  - {name: all, requesters: ["user:dev1"], resources: ["web/barriers/*"], approval: {automatic: true}}
+"""
+
+
+class Nodes:
+    """Fails one node at a time. G11 allows no effect on any session, check or command."""
+
+    name = "cluster"
+
+    def __init__(self, cluster):
+        self.cluster, self.disturbances, self.failed = cluster, [], None
+
+    def disturb(self, name, choices):
+        node = self.cluster.leader() if choices.random() < 0.6 else choices.choice(self.cluster.nodes)
+        self.disturbances.append(disturbance := Disturbance(name=f"{name} node {node.id}", began=time.monotonic()))
+        self.failed = node
+        if name == "transfer":
+            self.cluster.lapse("operator", "cluster", "transfer", code=None)
+        else:
+            node.kill() if name == "kill" else node.pause()
+            time.sleep(choices.uniform(0.2, 8))
+            node.start() if name == "kill" else node.resume()
+        self.cluster.wait_ready()
+        self.failed, disturbance.ended = None, time.monotonic()
+
+
+class Site:
+    """The cluster, the enforcement points and the application, which all episodes share."""
+
+    def __init__(self, options, cluster, issuer):
+        self.options, self.seed, self.cluster, self.issuer = options, options.seed, cluster, issuer
+        # Without faults, the lease outlasts the pauses of a busy machine.
+        self.lease_s = 6 if options.faults else 15
+        self.nodes, self.barriers, self.numbers = Nodes(cluster), Barriers(), itertools.count(1)
+        self.covered, self.failures = collections.defaultdict(collections.Counter), []
+        self.lock, self.change_lock, self.is_done = threading.RLock(), threading.Lock(), threading.Event()
+        cluster.apply_issuer(issuer)
+        (cluster.dir / "barriers.yaml").write_text(POLICY)
+        cluster.lapse("operator", "policy", "apply", cluster.dir / "barriers.yaml")
+        self.application = Application()
+        self.points = start_points(self)
+        self.began = time.monotonic()
+
+    def cover(self, section, *names):
+        with self.lock:
+            self.covered[section].update(names)
+
+    def fail(self, text):
+        with self.lock:
+            self.failures.append(text)
+            print(f"\nFAILED after {time.monotonic() - self.began:.0f} s: {text}", flush=True)
+
+    @staticmethod
+    def now_ms():
+        """Returns an estimate of cluster time, for the times in a request."""
+        return int(time.time() * 1000)
+
+    # --- Calls --------------------------------------------------------------------------------------------------------
+
+    def pick_node(self):
+        return random.choice([each for each in self.cluster.nodes if each is not self.nodes.failed])
+
+    def call(self, credentials, method, request, service="Grants"):
+        """Sends a request to a running node, and retries it while its outcome is unknown."""
+        if "request_id" in request.DESCRIPTOR.fields_by_name:
+            request.request_id = str(uuid.uuid4())
+        until = time.monotonic() + WAIT_TIMEOUT_S
+        while True:
+            with self.lock:
+                stub = self.cluster.stub(credentials, service, self.pick_node())
+            try:
+                return getattr(stub, method)(request, timeout=10)
+            except grpc.RpcError as error:
+                if error.code() not in RETRIED_CODES or time.monotonic() > until:
+                    raise
+                time.sleep(0.05)
+
+    def close_channels(self, credentials):
+        with self.lock:
+            for node in self.cluster.nodes:
+                self.cluster.renew(credentials, node)
+
+    def log_in(self, person):
+        """Logs the person in. The login is repeated if its node fails meanwhile."""
+
+        def attempt():
+            node = self.pick_node()
+            with contextlib.suppress(AssertionError if self.options.faults else ()):
+                person.log_in("--issuer", "corp", port=self.cluster.login_ports[node.id - 1])
+                return True
+            return False
+
+        eventually(f"{person.name} has logged in", attempt)
+
+    def excuses_command(self, began, returned):
+        """Returns whether a command may fail in this interval. It waits for a restarting agent for a limited time."""
+        kinds = ["is_outage", "is_restart"] if returned - began >= RESTART_PAUSE_S else ["is_outage"]
+        return any(find_overlap(point.disturbances, began, returned, kind) for point in self.points for kind in kinds)
+
+    def wait_for_barrier(self):
+        """Waits until all enforcement points have acted on everything that has happened so far."""
+        now = time.monotonic()
+        eventually(
+            "a revocation succeeds at every enforcement point",
+            lambda: all(self.barriers.settled(now, point) < time.monotonic() for point in self.points),
+        )
+
+    # --- Threads ------------------------------------------------------------------------------------------------------
+
+    def revoke_unrelated_grants(self):
+        """Provides the oracle's barriers. These revocations are also a bystander of all episodes."""
+        while not self.is_done.wait(BARRIER_INTERVAL_S):
+            fields = {"subject": "user:dev1", "resource": f"web/barriers/{next(self.numbers)}", "actions": ["read"]}
+            request = message("Grants", "Request")(justification="order 4711 hangs", duration_ms=600_000, **fields)
+            grant = self.call("dev1", "Request", request).grant
+            began = time.monotonic()
+            try:
+                self.call(
+                    "operator", "Revoke", message("Grants", "Revoke")(grant_id=grant.id, reason="done", wait="ENFORCED")
+                )
+                self.barriers.intervals.append((began, time.monotonic()))
+            except grpc.RpcError as error:
+                if not self.excuses_command(began, time.monotonic()):
+                    self.fail(
+                        f"an unrelated revocation has failed, although all agents were healthy: {error.details()}"
+                    )
+
+    def disturb_repeatedly(self, target, names, interval_s):
+        choices = random.Random(f"{self.seed}/{target.name}")
+        while not self.is_done.wait(choices.uniform(0, 2 * interval_s)):
+            self.cover(
+                "disturbances", f"{'node' if target is self.nodes else 'point'} {(name := choices.choice(names))}"
+            )
+            target.disturb(name, choices)
+
+    def play_episodes(self, names):
+        while time.monotonic() < self.began + self.options.seconds and (self.options.keep_going or not self.failures):
+            name = next(names)
+            episode = Episode(self, self.options.episode or name, name)
+            try:
+                episode.play()
+            except Exception:  # The steps may explain it.
+                episode.failures.append(traceback.format_exc())
+            self.cover("steps", "(episodes)")
+            if episode.failures:
+                options = ["--seed", self.seed, "--episode", episode.number, *(["--faults"] * self.options.faults)]
+                replay = f"replay: {sandbox.command('tests.sessions.main', *options)}"
+                self.fail("\n".join([f"episode {episode.number}", *episode.failures, episode.describe(), replay]))
+
+    def run(self):
+        def report_exception(function, *arguments):
+            try:
+                function(*arguments)
+            except Exception:
+                self.fail(traceback.format_exc())
+
+        work = [(self.revoke_unrelated_grants,)]
+        for point in self.points:
+            # Outages are rare enough that all enforcement points are healthy for most of the time.
+            names = [*point.OPERATIONS * 4, *(["freeze", *point.OUTAGES] if self.options.faults else [])]
+            work.append((self.disturb_repeatedly, point, names, 8))
+        if self.options.faults:
+            work.append((self.disturb_repeatedly, self.nodes, ["kill", "freeze", "transfer"], 15))
+        with concurrent.futures.ThreadPoolExecutor(len(work) + EPISODES_AT_ONCE) as pool:
+            for each in work:
+                pool.submit(report_exception, *each)
+            names = itertools.count(1)
+            concurrent.futures.wait(
+                [pool.submit(report_exception, self.play_episodes, names) for _ in range(EPISODES_AT_ONCE)]
+            )
+            self.is_done.set()
+        for point in self.points:
+            report_exception(point.wait_healthy)
+
+    def report_coverage(self):
+        logs = "".join(point.server.log() for point in self.points if isinstance(point, Program))
+        self.cover("reasons at programs", *re.findall(r"^terminated: (\w+)$", logs, re.M))
+        if unknown := set(self.covered["reasons at programs"]) - generators.list_reasons() - {"AGENT_LOST"}:
+            self.fail(f"a program has received undocumented reasons: {sorted(unknown)}")
+        for section, counts in sorted(self.covered.items()):
+            print(f"{section}: " + ", ".join(f"{name} {n}" for name, n in sorted(counts.items(), key=str)))
+        fields = generators.list_request_fields() - {*generators.EXEMPT_FIELDS, *self.covered["fields"]}
+        reasons = generators.REASONS.keys() - self.covered["reasons at programs"].keys()
+        print(f"not covered in this run: {', '.join(sorted(fields | reasons)) or 'nothing'}")
+
+    def stop(self):
+        for point in self.points:
+            point.server.stop(signal.SIGKILL)
+            point.agent.stop()
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seconds", type=int, default=DEFAULT_SECONDS, help="start no episode after this time")
+    parser.add_argument(
+        "--seed",
+        type=int,
+        help=f"default: {DEFAULT_SEED}, or a new seed if the run is longer than {DEFAULT_SECONDS} seconds",
+    )
+    parser.add_argument(
+        "--faults", action="store_true", help="also stop, kill, freeze, lock and partition agents, and fail nodes"
+    )
+    parser.add_argument(
+        "--episode", type=int, help="repeat this episode; the seed determines its choices, but not its timing"
+    )
+    parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
+    options = parser.parse_args()
+    if options.seed is None:
+        options.seed = random.randrange(10**9) if options.seconds > DEFAULT_SECONDS else DEFAULT_SEED
+    return options
+
+
+def main(options):
+    assert not generators.find_gaps(), f"tests/sessions/generators.py is incomplete: {generators.find_gaps()}"
+    print(f"seed {options.seed}", flush=True)
+    network.ip("link", "set", "lo", "up")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    os.environ["OPENSSL_CONF"] = "/dev/null"  # The test's handshakes do not depend on the machine's cipher suites.
+    settings = {"limits-bulk-requesters": "user:dev1"}
+    with Issuer() as issuer, LoginCluster(nodes=3, settings=settings) as cluster:
+        site = Site(options, cluster, issuer)
+        site.run()
+        site.report_coverage()
+        site.stop()
+    print(f"seed {options.seed}: {len(site.failures)} failures in {time.monotonic() - site.began:.0f} s")
+    return 1 if site.failures else 0
+
+
+if __name__ == "__main__":
+    parsed = parse_options()
+    sandbox.run(lambda: main(parsed))

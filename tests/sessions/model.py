@@ -1,0 +1,401 @@
+"""The oracle. It compares what the sockets have observed with a model of the grants, and performs no I/O.
+
+The test knows only the interval in which each event has happened. The oracle therefore derives two bounds for each
+request: the first time at which it may lose access, and the time by which it must have lost access. No bound is a time
+limit. If no command waits for an event, such as an expiry, the next completed barrier proves that the enforcement
+points have acted on it (`Barriers`).
+
+Each exception cites the page that states it. All times are from time.monotonic()."""
+
+import bisect
+import dataclasses
+import math
+
+NEVER = math.inf
+# An enforcement point uses an upper bound of cluster time, so it can act on a deadline this much earlier (G3).
+CLOCK_UNCERTAINTY_S = 0.5
+# During a restart, checks and revocations wait this long, and sessions can expire this much earlier
+# (docs/operations/upgrade.md#restart-an-agent).
+RESTART_PAUSE_S = 3
+
+
+def covers(pattern, resource):
+    return resource.startswith(pattern[:-1]) if pattern.endswith("*") else pattern == resource
+
+
+def record(cls):
+    """Declares a mutable record that is compared by identity."""
+    return dataclasses.dataclass(cls, eq=False, repr=False, kw_only=True)
+
+
+def new_list():
+    return dataclasses.field(default_factory=list)
+
+
+@record
+class Disturbance:
+    """An operation on an enforcement point, or a fault."""
+
+    name: str
+    began: float
+    ended: float = NEVER
+    is_restart: bool = False  # The agent passes its sessions to a new process.
+    is_outage: bool = False  # The enforcement point may deny access, and may fail commands.
+    closes_sessions: bool = False
+    leaves_buffered_data: bool = False  # Limit 5 of G5 applies.
+
+
+@record
+class Ending:
+    """An attempt to end access. `done` is the time at which it has reported success, or NEVER."""
+
+    name: str
+    began: float
+    returned: float = NEVER
+    done: float = NEVER
+    is_drop: bool = False  # Nothing waits for a drop, and its sessions can move to another grant.
+    target: "Grant" = None  # The grant that the command has named.
+
+
+@record
+class Lock:
+    """A lock on a user or on resources, or the logout of a certificate."""
+
+    ending: Ending
+    user: str = None
+    resource: str = None
+    certificate: "Certificate" = None
+    lifted_from: float = NEVER
+    lifted_by: float = NEVER
+
+
+@record
+class Certificate:
+    user: str
+    spiffe_id: str
+    pem: str = ""
+    sha256: bytes = b""
+    key_sha256: bytes = b""
+
+
+@record
+class Grant:
+    id: str
+    name: str
+    requester: str
+    subject: str
+    resource: str
+    actions: list
+    options: frozenset = frozenset()
+    presenter: str = ""  # This and the next two members are the binding.
+    certificate_sha256: bytes = b""
+    address: str = ""
+    max_uses: int = 0
+    parent: "Grant" = None
+    extends: "Grant" = None
+    task: "Grant" = None  # The first grant of the task.
+    active_from: float = NEVER  # The cluster has activated the grant between these two times.
+    active_by: float = NEVER
+    deadline_from: float = NEVER
+    deadline_by: float = NEVER
+    exhausted_from: float = NEVER
+    exhausted_by: float = NEVER
+    token: str = None
+    token_by: float = NEVER
+    token_certificate: Certificate = None  # The certificate with which the token was set.
+    endings: list = new_list()
+
+    def lineage(self):
+        """Returns this grant and the grants from which it is derived."""
+        return [self, *(self.parent.lineage() if self.parent else [])]
+
+    def first_of_series(self):
+        return self.extends.first_of_series() if self.extends else self
+
+
+@record
+class Request:
+    number: int
+    kind: str
+    connection: object  # A traffic.Connection.
+    subject: str
+    resource: str
+    action: str
+    token_of: Grant = None
+    certificate: Certificate = None
+    sent: float = NEVER
+    # The application observes the next four members.
+    admitted: float = NEVER
+    grant_id: str = None  # PAM does not pass on the grant.
+    session: str = None  # The name of a program's session.
+    newest_data: float = 0  # When the newest record that has reached the client or the application was created.
+    denied: float = NEVER
+    denial: str = None
+    interrupted: float = NEVER  # When the client saw the end of the response, or its connection was closed.
+    terminations: list = new_list()
+
+    @property
+    def is_stream(self):
+        return self.kind != "short"
+
+    @property
+    def point(self):
+        return self.connection.point
+
+
+def find_overlap(disturbances, start, end, attribute):
+    """Returns a disturbance with this attribute between the two times, or None."""
+    overlapping = (each for each in disturbances if each.began < end and start < each.ended)
+    return next((each for each in overlapping if getattr(each, attribute)), None)
+
+
+class Barriers:
+    """The intervals of successful revocations of unrelated grants. One thread adds them, in order."""
+
+    def __init__(self):
+        self.intervals = []
+
+    def settled(self, time, point):
+        """Returns a time by which the enforcement point has acted on everything that the cluster had done at `time`.
+        Barriers skip an enforcement point that is absent or restarting."""
+        for index in range(bisect.bisect(self.intervals, (time,)), len(self.intervals)):
+            began, done = self.intervals[index]
+            if not any(find_overlap(point.disturbances, began, done, kind) for kind in ("is_outage", "is_restart")):
+                return done
+        return NEVER
+
+
+class Model:
+    """The history of one episode."""
+
+    def __init__(self, barriers):
+        self.barriers, self.grants, self.requests, self.locks = barriers, [], [], []
+
+    # --- Matching -----------------------------------------------------------------------------------------------------
+
+    @staticmethod
+    def allows(grant, request):
+        """Returns whether the grant allows the request while it is active."""
+        certificate = request.certificate or Certificate(user=None, spiffe_id=None)
+        return (
+            grant.subject == request.subject
+            and covers(grant.resource, request.resource)
+            and request.action in grant.actions
+            and request.token_of in (None, grant)
+            and grant.address in ("", request.connection.source[0])
+            and grant.presenter in ("", certificate.user)
+            and grant.certificate_sha256 in (b"", certificate.sha256)
+        )
+
+    @staticmethod
+    def applies(lock, request):
+        token_of, certificate = request.token_of, request.certificate
+        if lock.certificate:
+            return lock.certificate in (certificate, token_of and token_of.token_certificate)
+        if lock.resource:
+            return covers(lock.resource, request.resource)
+        return lock.user in (request.subject, certificate and certificate.user, token_of and token_of.requester)
+
+    def find_grants(self, request):
+        """Returns the grants under which the request was admitted, or may have been."""
+        if request.grant_id:
+            return [each for each in self.grants if each.id == request.grant_id]
+        decided = min(request.admitted, request.denied)
+        return [each for each in self.grants if self.allows(each, request) and each.active_from < decided]
+
+    def find_successors(self, grant, request):
+        """Returns the grants to which a session may move when this grant expires or is dropped."""
+        first, last = self.find_expiry(grant)
+        last = self.barriers.settled(last, request.point)
+        return [
+            each
+            for each in self.grants
+            if each is not grant and not each.max_uses and self.allows(each, request)
+            if each.active_from < last and each.deadline_by > first
+        ]
+
+    @staticmethod
+    def find_expiry(grant):
+        """Returns the interval in which the grant has expired or was dropped."""
+        drops = [ending for ending in grant.endings if ending.is_drop]
+        return (
+            min([grant.deadline_from - CLOCK_UNCERTAINTY_S, *(each.began for each in drops)]),
+            min([grant.deadline_by, *(each.done for each in drops)]),
+        )
+
+    # --- When access must have ended ----------------------------------------------------------------------------------
+
+    def find_limit(self, request):
+        """Returns the time by which the request must have lost access, and the cause."""
+        known = {}
+        limits = [max(self.find_limit_under(grant, request, known) for grant in self.find_grants(request))]
+        limits += [(each.done, each.name) for each in request.terminations]
+        for lock in self.locks:
+            # Limit 6 of G5: the cluster does not know who has presented a token at an unresponsive point.
+            is_unknown = request.token_of and self.is_disturbed(
+                request, lock.ending.began, lock.ending.done, "is_outage"
+            )
+            is_presenter = lock.user != request.subject and not lock.resource
+            if (
+                self.applies(lock, request)
+                and request.admitted < lock.lifted_from
+                and not (is_unknown and is_presenter)
+            ):
+                limits.append((lock.ending.done, lock.ending.name))
+        return min(limits)
+
+    def find_limit_under(self, grant, request, known):
+        """Returns the limit under this grant and its successors. `known` has the limits that are being computed."""
+        if grant in known:
+            return known[grant]
+
+        def settled(time):
+            return self.barriers.settled(time, request.point)
+
+        first, last = self.find_expiry(grant)
+        expiry = settled(last), "drop" if last < grant.deadline_by else "deadline"
+        # After an expiry, the session may belong to a successor, unless the command has found this grant active.
+        ends = [
+            (settled(ending.done) if ending.is_drop else ending.done, ending.name)
+            for each in grant.lineage()
+            for ending in each.endings
+            if each is not grant or not ending.is_drop
+            if ending.done < first or ending.target is grant
+        ]
+        ends += [(settled(each.exhausted_by), "exhaustion") for each in grant.lineage() if each.exhausted_by < first]
+        known[grant] = min([expiry, *ends])
+        successors = [self.find_limit_under(each, request, known) for each in self.find_successors(grant, request)]
+        known[grant] = min([max([expiry, *successors]), *ends])
+        return known[grant]
+
+    # --- When access may end ------------------------------------------------------------------------------------------
+
+    @staticmethod
+    def is_disturbed(request, start, end, attribute):
+        return find_overlap(request.point.disturbances, start, end, attribute)
+
+    def may_lack_uses(self, grant, request, time):
+        """Returns whether other requests may have consumed the grant's uses by this time. A point may reserve one use
+        in advance, and derived grants and the grants of a task share their uses."""
+        others = [
+            each
+            for each in self.requests
+            if each is not request
+            and each.sent < time
+            and each.grant_id in (None, grant.id)
+            and self.allows(grant, each)
+        ]
+        is_shared = grant.task or any(each.parent is grant for each in self.grants)
+        return grant.max_uses and (is_shared or sum(each.point.use_batch_size for each in others) >= grant.max_uses - 1)
+
+    def has_last_use(self, request, grant):
+        earlier = [each for each in self.requests if each.grant_id == grant.id and each.admitted < request.sent]
+        return request.grant_id == grant.id and len(earlier) == grant.max_uses - 1
+
+    def find_revocation(self, grant, request, time):
+        """Returns what may have ended the request's access under this grant, other than its expiry, or None."""
+        for lock in self.locks:
+            is_in_force = request.sent < self.barriers.settled(lock.lifted_by, request.point)
+            if lock.ending.began < time and is_in_force and self.applies(lock, request):
+                return lock.ending.name
+        for each in grant.lineage() + (grant.task.lineage() if grant.task else []):
+            for ending in each.endings:
+                if ending.began < time and (each is not grant or not ending.is_drop):
+                    return ending.name
+            if each is not grant and min(self.find_expiry(each)[0], each.exhausted_from) < time:
+                return "end of a parent or task"
+        # The session of the last use keeps its grant active (docs/concepts/sessions.md#use-limits).
+        if grant.exhausted_from < time and self.may_lack_uses(grant, request, time):
+            return None if self.has_last_use(request, grant) else "exhaustion"
+        return None
+
+    def find_cause_under(self, grant, request, time, visited):
+        """Returns what may have terminated a session that began under this grant, or None."""
+        if cause := self.find_revocation(grant, request, time):
+            return cause
+        first, last = self.find_expiry(grant)
+        if self.is_disturbed(request, first - RESTART_PAUSE_S, min(time, last), "is_restart"):
+            first -= RESTART_PAUSE_S
+        if time < first:
+            return None
+        successors = self.find_successors(grant, request)
+        must_move = any(
+            self.barriers.settled(each.active_by, request.point) < first and self.find_expiry(each)[0] > last
+            for each in successors
+        )
+        # An enforcement point that has missed a grant's end terminates its sessions, despite an extension (G11).
+        if not must_move or any(self.is_disturbed(request, first, time, kind) for kind in ("is_outage", "is_restart")):
+            return "drop" if last < grant.deadline_by else "deadline"
+        visited.add(grant)
+        causes = (self.find_cause_under(each, request, time, visited) for each in successors if each not in visited)
+        return next(filter(None, causes), None)
+
+    def find_cause(self, request):
+        """Returns what may have interrupted a stream, or None. A connection closes when any of its requests loses
+        access (G11), and a late check can bind it to a request of an earlier connection from the same port."""
+        time, connection = request.interrupted, request.connection
+        if any(each.began < time for each in request.terminations):
+            return "sessions terminate"
+        for each in request, *connection.requests:
+            for grant in self.find_grants(each) if each.sent < time and each.denied == NEVER else []:
+                if cause := self.find_cause_under(grant, each, time, set()):
+                    return cause
+        if disturbance := self.is_disturbed(request, request.sent, time, "closes_sessions"):
+            return disturbance.name
+        # A lock on any resource of the grant closes a connection with more than 1,024 requests (lapse-agent(5)).
+        if connection.is_wide and any(lock.resource and lock.ending.began < time for lock in self.locks):
+            return "lock resource"
+        return None
+
+    def must_admit(self, request):
+        """Returns whether a grant has allowed the request from its sending until its denial."""
+        time = request.denied
+        is_paused = time - request.sent >= RESTART_PAUSE_S and self.is_disturbed(
+            request, request.sent, time, "is_restart"
+        )
+        if is_paused or self.is_disturbed(request, request.sent, time, "is_outage"):
+            return False
+        # A request that a revocation overtakes does not continue under another grant (G5).
+        endings = [ending for grant in self.find_grants(request) for each in grant.lineage() for ending in each.endings]
+        if any(
+            each.began < time and request.sent < self.barriers.settled(each.returned, request.point) for each in endings
+        ):
+            return False
+        return any(
+            self.barriers.settled(grant.token_by if request.token_of else 0, request.point) < request.sent
+            and self.barriers.settled(grant.active_by, request.point) < request.sent
+            and time < self.find_expiry(grant)[0]
+            and not self.find_revocation(grant, request, time)
+            and not self.may_lack_uses(grant, request, time)
+            for grant in self.find_grants(request)
+        )
+
+    # --- The verdict --------------------------------------------------------------------------------------------------
+
+    def check_request(self, request):
+        """Returns the violation that the request shows, or None."""
+        point, grants = request.point.name, self.find_grants(request)
+        if request.admitted == NEVER:
+            is_wrong = request.denied < NEVER and self.must_admit(request)
+            return f"G11: {point} has denied a valid request with {request.denial}" if is_wrong else None
+        if not any(self.allows(each, request) and each.active_from < request.admitted for each in grants):
+            return f"{point} has admitted a request that no grant allows"
+        limit, cause = self.find_limit(request)
+        guarantee = "G3" if cause == "deadline" else "G5"
+        if max(request.sent, request.newest_data) > limit:
+            return f"{guarantee}: {point} has passed on new data after: {cause}"
+        if request.is_stream and request.connection.open_at > limit:
+            if not self.is_disturbed(request, request.sent, limit, "leaves_buffered_data"):
+                return f"{guarantee}: a stream at {point} is open after: {cause}"
+        if request.is_stream and request.interrupted < request.connection.left_at and not self.find_cause(request):
+            return f"G11: {point} has closed a stream without a cause"
+        return None
+
+    def find_violations(self):
+        """Returns a sentence for each violation."""
+        found = [f"{text} (r{each.number})" for each in self.requests if (text := self.check_request(each))]
+        for grant in self.grants:
+            admitted = [each for each in self.requests if each.admitted < NEVER and self.find_grants(each) == [grant]]
+            if 0 < grant.max_uses < len(admitted):
+                found.append(f"{grant.name} has {grant.max_uses} uses, but has admitted {len(admitted)} requests")
+        return found

@@ -1,0 +1,111 @@
+"""Tests that the oracle of the random sessions reports each kind of violation, and that the generators are complete."""
+
+import types
+
+import pytest
+
+from tests.sessions import generators
+from tests.sessions.model import NEVER, Barriers, Disturbance, Ending, Grant, Lock, Model, Request
+
+pytestmark = pytest.mark.suite("repository")
+
+
+class History:
+    """A grant from time 1 to time 50, at an enforcement point that confirms a barrier every second."""
+
+    def __init__(self):
+        barriers = Barriers()
+        barriers.intervals = [(time, time + 0.1) for time in range(100)]
+        self.model = Model(barriers)
+        self.point = types.SimpleNamespace(name="nginx", disturbances=[], use_batch_size=1)
+        self.grant = self.add_grant(deadline=50)
+
+    def add_grant(self, deadline, **fields):
+        name = f"g{len(self.model.grants)}"
+        access = {"requester": "dev1", "subject": "dev1", "resource": "web/a", "actions": ["read"]}
+        times = {"active_from": 1, "active_by": 1, "deadline_from": deadline, "deadline_by": deadline}
+        self.model.grants.append(Grant(id=name, name=name, **access, **times, **fields))
+        return self.model.grants[-1]
+
+    def add_request(self, open_until=0, **fields):
+        connection = types.SimpleNamespace(point=self.point, source=("127.0.0.1", 1), requests=[], is_wide=False)
+        connection.open_at, connection.left_at = open_until, NEVER
+        access = {"subject": "dev1", "resource": "web/a", "action": "read"}
+        fields = {"number": 1, "kind": "download", "sent": 5} | access | fields
+        self.model.requests.append(Request(connection=connection, **fields))
+
+    def add_stream(self, until, **fields):
+        self.add_request(until, admitted=5, grant_id="g0", interrupted=until, **fields)
+
+    def find_violations(self):
+        return "\n".join(self.model.find_violations())
+
+
+@pytest.fixture
+def history():
+    return History()
+
+
+def test_every_field_and_reason_has_a_generator_or_an_exemption():
+    assert generators.find_gaps() == []
+
+
+@pytest.mark.parametrize(
+    "until, violation", [(50, ""), (52, "G3: a stream at nginx is open after: deadline"), (40, "without a cause")]
+)
+def test_a_stream_must_end_at_its_deadline(history, until, violation):
+    history.add_stream(until)
+    assert violation in history.find_violations() and bool(violation) == bool(history.find_violations())
+
+
+@pytest.mark.parametrize("until, violation", [(70, ""), (50, "without a cause"), (72, "open after: deadline")])
+def test_a_stream_must_move_to_another_grant(history, until, violation):
+    history.add_grant(deadline=70)
+    history.add_stream(until)
+    assert violation in history.find_violations() and bool(violation) == bool(history.find_violations())
+
+
+def test_a_revoked_stream_must_not_move_and_has_no_grace_period(history):
+    history.add_grant(deadline=70)
+    history.grant.endings.append(Ending(name="revoke", began=10, done=11, target=history.grant))
+    history.add_stream(10.9)
+    assert not history.find_violations()
+    history.add_stream(11.001)
+    assert "G5: a stream at nginx is open after: revoke" in history.find_violations()
+
+
+def test_a_closed_stream_must_not_deliver_data_from_after_a_lock(history):
+    history.model.locks.append(Lock(ending=Ending(name="lock", began=10, done=11), user="dev1"))
+    history.add_stream(10.5, newest_data=11.1)
+    assert "has passed on new data after: lock" in history.find_violations()
+
+
+def test_a_lock_on_another_resource_is_no_cause(history):
+    history.model.locks.append(Lock(ending=Ending(name="lock", began=10, done=11), resource="web/b"))
+    history.add_stream(10.5)
+    assert "without a cause" in history.find_violations()
+
+
+def test_an_exhausted_grant_must_not_keep_its_stream(history):
+    history.grant.max_uses, history.grant.exhausted_from, history.grant.exhausted_by = 2, 10, 11
+    history.add_stream(50)
+    assert "open after: exhaustion" in history.find_violations()
+
+
+def test_a_grant_admits_no_more_requests_than_it_has_uses(history):
+    history.grant.max_uses = 1
+    history.add_stream(50), history.add_stream(50)
+    assert "has admitted 2 requests" in history.find_violations()
+
+
+def test_a_request_needs_a_grant_that_allows_it(history):
+    history.add_stream(50, action="write")
+    assert "a request that no grant allows" in history.find_violations()
+
+
+def test_only_an_outage_excuses_the_denial_of_a_valid_request(history):
+    history.add_request(denied=5.1, denial="STALE")
+    history.point.disturbances.append(Disturbance(name="restart", began=4, ended=6, is_restart=True))
+    assert "has denied a valid request" in history.find_violations()
+    history.point.disturbances.append(Disturbance(name="kill", began=4, ended=6, is_outage=True))
+    assert not history.find_violations()
