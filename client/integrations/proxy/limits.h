@@ -12,8 +12,17 @@
 #define LIMIT_PROXY_CONNECTIONS_DEFAULT 2000u
 /* Default limit of one person's connections to one database. */
 #define LIMIT_PROXY_PERSON_CONNECTIONS_DEFAULT 20u
-/* Maximum number of concurrent logins of the proxy at one server. */
+/* Maximum number of users' concurrent logins as one role. One user gets at most half of them. */
 #define LIMIT_PROXY_LOGINS 8u
+/* Timeout for each step of a login at one address. */
+#define LIMIT_PROXY_CONNECT_MS 5000
+/* Timeout for a statement that the proxy runs as a role of users. */
+#define LIMIT_PROXY_STATEMENT_MS 10000
+/* Timeout for a login that resets a role's settings or rolls back its prepared transactions. The server validates the
+ * settings during each login, and a user can store a gigabyte in them. */
+#define LIMIT_PROXY_SLOW_CONNECT_MS (600 * 1000)
+/* Timeout for a statement after such a login. */
+#define LIMIT_PROXY_SLOW_STATEMENT_MS 60000
 /* Time after which a session yields the loop to other users, at the end of its current message or line. */
 #define LIMIT_PROXY_SLICE_US 500
 /* Time that all sessions together get in one iteration of the loop for new input, and again for deferred work. */

@@ -8,6 +8,8 @@
 
 /* Minimum pause between two probes, which limits the logins that a failing user can cause. */
 #define PROBE_PAUSE_MS 5000
+/* Time after which a role whose settings are being reset counts as unavailable. */
+#define RESET_TIMEOUT_MS 10000
 
 enum probe_state { PROBE_IDLE, PROBE_RUNNING, PROBE_FINISHED };
 
@@ -54,7 +56,8 @@ static void probe_roles(struct worker_job *job)
         struct shared_role_session session;
         struct lapse_error error;
         PGconn *connection = NULL;
-        if (!lapse_is_ok(shared_role_log_in(database, &login, &connection, &session, &error)) && n_failed++ == 0)
+        if (!lapse_is_ok(shared_role_log_in(database, &login, RESET_TIMEOUT_MS, &connection, &session, &error)) &&
+            n_failed++ == 0)
             cstr_append(probe->found.problem, sizeof probe->found.problem, "cannot log in as %s: %s", login.role,
                         error.message);
         PQfinish(connection);

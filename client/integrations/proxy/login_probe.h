@@ -15,7 +15,7 @@ struct login_probe;
 struct login_probe *login_probe_new(void);
 /* Call it after the pool has ended. Accepts NULL. */
 void login_probe_free(struct login_probe *probe);
-/* Requests a probe, after a session's login has failed. */
+/* Requests a probe, after a session's login has failed or while it is slow. */
 void login_probe_request(struct login_probe *probe);
 /* Collects the result of a finished probe, and starts the next one on `pool` if it is due. Copies `database`. */
 void login_probe_tick(struct login_probe *probe, const struct proxy_database *database, struct worker_pool *pool);

@@ -14,7 +14,7 @@
 struct pg_server {
     PGconn *connection;                    /* NULL if the connection is lost or was never opened. */
     char identity[96];                     /* Result of pg_server_identity, or "" if this slot is unused. */
-    char at[300];                          /* HOST:PORT, if several servers are configured. */
+    char at[SERVER_ADDRESS_SIZE];          /* HOST:PORT, if several servers are configured. */
     struct server_fingerprint fingerprint; /* As of when the connection was opened. */
     int64_t started_ms;                    /* The server started no later than this time. */
     int64_t running_ms;                    /* The server was still running at or after this time. */

@@ -15,6 +15,7 @@
 #include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/scan.h"
 #include "client/integrations/proxy/session.h"
+#include "client/integrations/proxy/shared_role.h"
 #include "client/point/file_owner.h"
 #include "client/point/limits.h"
 #include "client/point/private_directory.h"
@@ -30,6 +31,9 @@
 /* Time that a stopping proxy gives the watchdogs to terminate or abandon sessions that have no connection but may still
  * be running on the server. */
 #define LOST_DRAIN_MS 1000
+
+/* Number of workers for a database's scan, its saved record, its probe and its check. */
+#define BACKGROUND_WORKERS 4u
 
 struct proxy {
     struct enforcement_point point;
@@ -115,7 +119,7 @@ static void check_when_ready(struct proxy *proxy)
     if (!all)
         return;
     proxy->has_checked = true;
-    proxy_check_async(config_of(proxy), proxy->host.upstreams[0].logins);
+    proxy_check_async(config_of(proxy), proxy->host.upstreams[0].workers);
 }
 
 static void on_watchdog(uv_poll_t *poll, int status, int events)
@@ -242,7 +246,7 @@ static lapse_result reload_config(struct enforcement_point *point, struct buf *c
         proxy_config_apply_live(&fresh->config, proxy->registered, loaded, changed, held);
         proxy_settings_unref(old);
         log_setup(fresh->config.point.log_level, fresh->config.point.log_format, STDERR_FILENO);
-        proxy_check_async(&fresh->config, proxy->host.upstreams[0].logins);
+        proxy_check_async(&fresh->config, proxy->host.upstreams[0].workers);
         for (uint32_t i = 0; i < fresh->config.n_databases; i++)
             scanner_update(proxy->scanners[i],
                            (struct standing_target){&fresh->config.databases[i], &fresh->config.point});
@@ -272,7 +276,7 @@ static void on_tick(struct enforcement_point *point)
         session_host_renew_watchdog(&proxy->host, proxy->host.upstreams[i].watchdog);
         session_host_confirm(&proxy->host, &proxy->host.upstreams[i]);
         login_probe_tick(proxy->host.upstreams[i].login_probe, &config_of(proxy)->databases[i],
-                         proxy->host.upstreams[i].logins);
+                         proxy->host.upstreams[i].workers);
     }
     session_host_tick(&proxy->host);
     statement_logs_tick(proxy->statement_logs);
@@ -420,7 +424,8 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     if (lapse_is_ok(result))
         result = statement_logs_open(config, &proxy->statement_logs, error);
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
-        upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS, LIMIT_AGENT_WAITING);
+        upstreams[i].registered = &config->databases[i];
+        upstreams[i].workers = worker_pool_new(BACKGROUND_WORKERS, LIMIT_AGENT_WAITING);
         upstreams[i].login_probe = login_probe_new();
         upstreams[i].open_roles = open_roles_new();
         upstreams[i].log = statement_logs_get(proxy->statement_logs, i);
@@ -431,10 +436,15 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         result = start_point(proxy, config, accept_new_history, error);
     if (lapse_is_ok(result))
         result = serve_clients(proxy, error);
+    shared_role_stop();
     for (uint32_t i = 0; i < config->n_databases; i++) {
         watchdog_stop(upstreams[i].watchdog);
-        worker_pool_end(upstreams[i].logins);
-        worker_pool_free(upstreams[i].logins);
+        for (uint32_t j = 0; j < LIMIT_DATABASE_ROLES; j++) {
+            worker_pool_end(upstreams[i].logins[j]);
+            worker_pool_free(upstreams[i].logins[j]);
+        }
+        worker_pool_end(upstreams[i].workers);
+        worker_pool_free(upstreams[i].workers);
         login_probe_free(upstreams[i].login_probe);
         scan_free(upstreams[i].scan);
         open_roles_free(upstreams[i].open_roles);

@@ -8,8 +8,8 @@
  *   the guard: checks access, requests terminations --> watchdog.c, a separate process: terminates the backend
  *
  * When a session loses access, its backend is terminated first, and a revocation is confirmed once the backend has
- * exited. There is one loop for all connections, a few workers for logins, the guard's thread, and one watchdog per
- * database. */
+ * exited. There is one loop for all connections, a few workers for the logins of each role, the guard's thread,
+ * and one watchdog per database. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_PROXY_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_PROXY_H
 

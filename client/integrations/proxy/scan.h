@@ -9,7 +9,7 @@
  * done so itself, and never while a connected watchdog does not publish its claims. The scan is also incomplete while a
  * role accepts passwords (open_roles.h), or while one of the servers is unreachable.
  *
- * All functions run on the proxy's loop. The queries run on a login worker, so they never delay the watchdog. */
+ * All functions run on the proxy's loop. The queries run on a worker, so they never delay the watchdog. */
 #ifndef LAPSE_CLIENT_INTEGRATIONS_PROXY_SCAN_H
 #define LAPSE_CLIENT_INTEGRATIONS_PROXY_SCAN_H
 
@@ -24,7 +24,7 @@ struct proxy_scan *scan_new(const struct proxy_config *config, uint32_t database
 /* Adds the locations that the scan covers: each role on each server. Call it once, before any other function. It waits
  * until the servers are identified, which can take a few seconds (location.h). */
 void scan_add_locations(struct proxy_scan *scan, struct server_locations *locations);
-/* Call it after the login workers have stopped. Accepts NULL. */
+/* Call it after the workers have stopped. Accepts NULL. */
 void scan_free(struct proxy_scan *scan);
 /* Continues the running scan, unless that started before `since_us`; otherwise starts one. Call it periodically. */
 void scan_step(struct proxy_scan *scan, const struct session_host *host, int64_t since_us);

@@ -289,11 +289,13 @@ void session_host_confirm(const struct session_host *host, const struct proxy_up
     TAILQ_FOREACH (session, &host->sessions, entry) {
         if (session->upstream != upstream)
             continue;
-        if (session->working)
-            command.since_ms = min_i64(command.since_ms, session->login_us / 1000);
+        /* A login that waits for a worker or a reset has no backend. */
+        const int64_t connecting_ms = session->on_server.connecting_ms;
+        if (session->working && connecting_ms != 0)
+            command.since_ms = min_i64(command.since_ms, connecting_ms);
         /* The watchdog does not claim the backend of a lost session. */
-        else if (session->access != NULL && session->lost[0] == '\0' &&
-                 (status.state != LAPSE_GUARD_DECIDING || !lapse_guard_session_is_valid(session->access)))
+        if (!session->working && session->access != NULL && session->lost[0] == '\0' &&
+            (status.state != LAPSE_GUARD_DECIDING || !lapse_guard_session_is_valid(session->access)))
             return;
     }
     watchdog_send(upstream->watchdog, &command);
@@ -337,6 +339,8 @@ void session_host_tick(struct session_host *host)
     verify_certificates(host);
     session_scheduler_tick(&host->scheduler);
     TAILQ_FOREACH (session, &host->sessions, entry) {
+        if (session->working && now_ms - session->login_us / 1000 >= LIMIT_PROXY_CONNECT_MS)
+            login_probe_request(session->upstream->login_probe);
         if (session->watched)
             session_check_watched(session);
         if (session->state == SESSION_ENDING && now_ms >= session->end_at_ms)

@@ -33,7 +33,11 @@ TAILQ_HEAD(session_list, proxy_session);
 struct proxy_upstream {
     struct watchdog *watchdog;
     struct statement_log *log; /* NULL if statements are not logged. */
-    struct worker_pool *logins;
+    /* The workers for users' logins, by the role's index in the registered configuration; NULL until they are needed.
+     * A user can stall the logins of a shared role, so the roles do not share workers. */
+    struct worker_pool *logins[LIMIT_DATABASE_ROLES];
+    const struct proxy_database *registered; /* The configuration with which the proxy started. */
+    struct worker_pool *workers;             /* The workers for scans, probes and checks. */
     struct login_probe *login_probe;
     struct open_roles *open_roles;
     struct proxy_scan *scan;

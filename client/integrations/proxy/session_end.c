@@ -29,6 +29,9 @@
 #define CLOSE_TIMEOUT_MS 10000
 /* Time after which the proxy closes the connection of a backend that the watchdog has not terminated. */
 #define TERMINATE_GRACE_MS 2000
+/* Time after which the login of a terminated session is aborted. Most logins complete earlier, so that the watchdog
+ * can verify the exit of their backends. */
+#define LOGIN_GRACE_MS 500
 
 void session_finish(struct proxy_session *session)
 {
@@ -59,6 +62,8 @@ void session_end_for(struct proxy_session *session, const char *reason)
 {
     if (session->end_reason[0] == '\0')
         (void)snprintf(session->end_reason, sizeof session->end_reason, "%s", reason);
+    if (session->working && session->abort_ms == 0)
+        session->abort_ms = clock_boot_ms() + LOGIN_GRACE_MS;
     if (session->state != SESSION_OPEN)
         return; /* A login in progress checks `reason` when it completes. */
     session_finish(session);
@@ -95,9 +100,8 @@ void session_end_access(struct proxy_session *session)
     session_release_access(session, record, session->is_abandoned ? failure : NULL);
 }
 
-/* Sends the final error. `end_reason` is the guard's code, optionally with a colon and a detail, or a sentence of the
- * proxy. */
-static void send_termination_error(struct proxy_session *session)
+/* `end_reason` is the guard's code, optionally with a colon and a detail, or a sentence of the proxy. */
+void session_send_termination_error(struct proxy_session *session)
 {
     char message[300], code[32], hint[REASON_MESSAGE_SIZE];
     (void)snprintf(code, sizeof code, "%.*s", (int)strcspn(session->end_reason, ":"), session->end_reason);
@@ -144,7 +148,7 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *c
     if (session->client != NULL) {
         if (session->end_reason[0] != '\0' && !session->halfway &&
             stream_pending(session->client) < LIMIT_STREAM_LOW_WATER)
-            send_termination_error(session);
+            session_send_termination_error(session);
         stream_close(session->client, NULL);
     }
     watchdog_send(session->upstream->watchdog,
@@ -218,12 +222,10 @@ void session_on_watchdog_report(void *arg, enum watchdog_report_kind report, con
 {
     struct proxy_session *session = arg;
     if (report == WATCHDOG_SEEN) {
-        scan_note_server(session->upstream->scan, session->upstream->logins, reason);
+        scan_note_server(session->upstream->scan, session->upstream->workers, reason);
         update_deadline(session);
         if (session->state == SESSION_LOGIN)
             session_serve(session);
-        else
-            session_release_access(session, "not started", NULL);
         drop_connection(session);
         if (session->server == NULL)
             watchdog_send(session->upstream->watchdog,

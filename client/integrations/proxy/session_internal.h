@@ -86,7 +86,8 @@ struct proxy_session {
     /* The access check and the login. A worker owns these members while `working` is set. */
     struct worker_job job;
     bool working;
-    int64_t login_us; /* when the login was submitted */
+    int64_t login_us;          /* when the login was submitted */
+    _Atomic(int64_t) abort_ms; /* See struct server_login. The loop sets it. */
     struct lapse_guard_decision decision;
     int64_t deciding_us; /* Time spent on the decision. */
     PGconn *connection;
@@ -131,7 +132,7 @@ struct proxy_session {
     /* Scheduling, from OPEN on. */
     struct session_input requests, responses; /* The input from the client and from the server. */
     struct fair_entry runnable, throttled;
-    uint32_t queue_owner;
+    uint32_t queue_owner; /* The user's number in fair queues, which the login already sets. */
     int64_t slice_began_us;
     bool is_client_behind; /* The client's send queue is full, and has not drained yet. */
 
@@ -205,6 +206,8 @@ void session_send_refusal(struct proxy_session *session);
 /* session_end.c */
 /* Terminates the session for the reason `reason`. It may be called in any state. */
 void session_end_for(struct proxy_session *session, const char *reason);
+/* Sends `end_reason` to the client as a fatal error. */
+void session_send_termination_error(struct proxy_session *session);
 /* session_finish stops relaying, and does nothing unless the session is OPEN. The backend must then exit by itself, or
  * be terminated by session_end_backend. */
 void session_finish(struct proxy_session *session);

@@ -67,9 +67,10 @@ static lapse_result log_in(struct proxy_session *session)
     const struct server_login login = {.role = session->role->name,
                                        .application = application,
                                        .startup_settings = session->startup_settings,
-                                       .for_people = true};
-    lapse_result result =
-        shared_role_log_in(session->database, &login, &session->connection, &session->on_server, &session->fault);
+                                       .for_people = true,
+                                       .abort_ms = &session->abort_ms};
+    lapse_result result = shared_role_log_in(session->database, &login, INT64_MAX, &session->connection,
+                                             &session->on_server, &session->fault);
     if (!lapse_is_ok(result))
         return result;
     backend_file_add(session->host->backend_file, PQbackendPID(session->connection), session->on_server.log_id);
@@ -124,13 +125,33 @@ static void deny_session(struct proxy_session *session)
     session_refuse(session, "28000", message, hint);
 }
 
+static void refuse_failed_login(struct proxy_session *session)
+{
+    if (session->end_reason[0] != '\0') {
+        session_send_termination_error(session);
+        session->state = SESSION_FINISHED;
+        if (session->client != NULL)
+            stream_close(session->client, NULL);
+        return;
+    }
+    log_warn("cannot log in to the database server", LOG_STR("database", session->database->name),
+             LOG_STR("role", session->role->name), LOG_STR("error", session->fault.message));
+    login_probe_request(session->upstream->login_probe);
+    session_refuse(session, "08001", session->fault.message,
+                   "The proxy's operator can diagnose this with: lapse proxy --check");
+}
+
 void session_on_logged_in(struct proxy_session *session)
 {
     session->working = false;
     /* Set the grant only if the guard has not moved the session to another grant in the meantime. */
     if (session->grant[0] == '\0')
         (void)snprintf(session->grant, sizeof session->grant, "%s", session->decision.grant);
-    if (session->connection != NULL) { /* The client waits until the watchdog has found the session on the server. */
+    if (session->failed)
+        refuse_failed_login(session);
+    /* The client waits until the watchdog has found the session on the server. After a failure, the watchdog terminates
+     * the backend instead. */
+    if (session->connection != NULL) {
         struct watchdog_command take = {
             .kind = WATCHDOG_TRACK, .pid = PQbackendPID(session->connection), .session = session};
         memcpy(take.id, session->id, sizeof take.id);
@@ -140,12 +161,7 @@ void session_on_logged_in(struct proxy_session *session)
         session_host_renew_watchdog(session->host, session->upstream->watchdog);
         watchdog_send(session->upstream->watchdog, &take);
     } else if (session->failed) {
-        log_warn("cannot log in to the database server", LOG_STR("database", session->database->name),
-                 LOG_STR("role", session->role->name), LOG_STR("error", session->fault.message));
-        login_probe_request(session->upstream->login_probe);
         session_release_access(session, "login to the database server failed", NULL);
-        session_refuse(session, "08001", session->fault.message,
-                       "The proxy's operator can diagnose this with: lapse proxy --check");
     } else {
         deny_session(session);
     }
@@ -236,6 +252,21 @@ static bool can_log_statements(struct proxy_session *session)
     return false;
 }
 
+/* Returns the workers for the session's role. Their queue has capacity for all connections even within one user's
+ * share, which is half of it. */
+static struct worker_pool *get_login_workers(const struct proxy_session *session)
+{
+    struct proxy_upstream *upstream = session->upstream;
+    uint32_t i = 0;
+    while (strcmp(upstream->registered->roles[i].name, session->role->name) != 0) {
+        i++;
+        CHECK(i < upstream->registered->n_roles); /* A reload adds no role. */
+    }
+    if (upstream->logins[i] == NULL)
+        upstream->logins[i] = worker_pool_new(LIMIT_PROXY_LOGINS, 2 * LIMIT_PROXY_CONNECTIONS);
+    return upstream->logins[i];
+}
+
 static void start_login(struct proxy_session *session)
 {
     uint8_t id[8];
@@ -250,13 +281,12 @@ static void start_login(struct proxy_session *session)
     tls_stream_mark_known(session->client);
     stream_pause_reading(session->client, true);
     session->state = SESSION_LOGIN;
-    session->job.run = run_login;
+    session->queue_owner =
+        fair_queue_owner(slice_str(*session->requester == '\0' ? session->subject : session->requester));
+    session->job = (struct worker_job){.run = run_login, .owner = session->queue_owner};
     session->working = true;
     session->login_us = clock_boot_us();
-    if (worker_pool_submit(session->upstream->logins, &session->job))
-        return;
-    session->working = false;
-    session_refuse(session, "53300", "too many logins are in progress; retry in a moment", NULL);
+    CHECK(worker_pool_submit(get_login_workers(session), &session->job));
 }
 
 static bool can_start_session(struct proxy_session *session)

@@ -310,8 +310,6 @@ void session_serve(struct proxy_session *session)
     }
     begin_lines(session);
     session->state = SESSION_OPEN;
-    session->queue_owner =
-        fair_queue_owner(slice_str(*session->requester == '\0' ? session->subject : session->requester));
     session->requests.is_paused = true; /* The login has paused the client. */
     log_info("session started", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
              LOG_STR("session", session->id), LOG_STR("role", session->role->name),

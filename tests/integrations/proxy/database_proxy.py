@@ -7,6 +7,8 @@ import socket
 import ssl
 import struct
 import subprocess
+import tempfile
+import threading
 import unittest
 
 from tests.support.harness import INTEGRATIONS_LAPSE, Cluster, eventually, free_ports, postgres_programs
@@ -171,6 +173,46 @@ class Client(Raw):
         self.send(*messages)
         self.socket.settimeout(30)
         return [body for kind, body in iter(self.read, None) if kind == b"E"][-1].decode()
+
+
+class Relay:
+    """Forwards a socket to `server`. It calls `hooks[marker]` once, before it forwards a request that contains the
+    marker, and closes the connection instead if the hook returns True."""
+
+    def __init__(self, test, server):
+        self.server, self.hooks = server, {}
+        self.path = f"{test.enterContext(tempfile.TemporaryDirectory())}/.s.PGSQL.5432"
+        self.listener = test.enterContext(socket.create_server(self.path, family=socket.AF_UNIX))
+        test.addCleanup(self.listener.shutdown, socket.SHUT_RDWR)
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
+
+    def receive_request(self, client):
+        data = client.recv(65536)
+        markers = [marker for marker in list(self.hooks) if marker in data]
+        return b"" if markers and self.hooks.pop(markers[0])() else data
+
+    def serve(self, client):
+        with contextlib.suppress(OSError), client, socket.socket(socket.AF_UNIX) as server:
+            first = self.receive_request(client)
+            server.connect(str(self.server.socket))
+            server.sendall(first)
+            responses = threading.Thread(target=self.copy, args=(lambda: server.recv(65536), client), daemon=True)
+            responses.start()
+            self.copy(lambda: self.receive_request(client), server)
+            responses.join()
+
+    @staticmethod
+    def copy(receive, target):
+        with contextlib.suppress(OSError):
+            while data := receive():
+                target.sendall(data)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
 
 
 @unittest.skipUnless(postgres_programs(), "PostgreSQL is not installed: install postgresql")

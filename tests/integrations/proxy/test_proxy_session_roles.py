@@ -1,20 +1,16 @@
 """Tests `lapse proxy` with session roles. The server accepts only passwords, and an administrator who is not a
 superuser sets it up with the guide's statements. Only the test itself, which observes the server, is a superuser."""
 
-import contextlib
 import json
 import os
 import pathlib
 import re
 import signal
-import socket
-import tempfile
-import threading
 
 import pytest
 
 from tests.integrations.common.postgres import Postgres, Session, Standby, major_version
-from tests.integrations.proxy.database_proxy import Proxy, ProxyCase, query
+from tests.integrations.proxy.database_proxy import Proxy, ProxyCase, Relay, query
 from tests.support import documents
 from tests.support.harness import LAPSE, Cluster, eventually, run
 
@@ -37,46 +33,6 @@ def from_guide(*words, heading="## Protect a managed server"):
 
 def from_reference(*words, heading):
     return documents.block("docs/reference/databases.md", *words, heading=heading)
-
-
-class Relay:
-    """Forwards a socket to `server`. It calls `hooks[marker]` once, before it forwards a request that contains the
-    marker, and closes the connection instead if the hook returns True."""
-
-    def __init__(self, test, server):
-        self.server, self.hooks = server, {}
-        self.path = f"{test.enterContext(tempfile.TemporaryDirectory())}/.s.PGSQL.5432"
-        self.listener = test.enterContext(socket.create_server(self.path, family=socket.AF_UNIX))
-        test.addCleanup(self.listener.shutdown, socket.SHUT_RDWR)
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
-
-    def receive_request(self, client):
-        data = client.recv(65536)
-        markers = [marker for marker in list(self.hooks) if marker in data]
-        return b"" if markers and self.hooks.pop(markers[0])() else data
-
-    def serve(self, client):
-        with contextlib.suppress(OSError), client, socket.socket(socket.AF_UNIX) as server:
-            first = self.receive_request(client)
-            server.connect(str(self.server.socket))
-            server.sendall(first)
-            responses = threading.Thread(target=self.copy, args=(lambda: server.recv(65536), client), daemon=True)
-            responses.start()
-            self.copy(lambda: self.receive_request(client), server)
-            responses.join()
-
-    @staticmethod
-    def copy(receive, target):
-        with contextlib.suppress(OSError):
-            while data := receive():
-                target.sendall(data)
-        with contextlib.suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
 
 
 class SessionRoles(ProxyCase):

@@ -1,0 +1,230 @@
+"""Tests `lapse proxy` while a reader chooses hostile settings, in the connection options and on the shared role."""
+
+import contextlib
+import itertools
+import json
+import os
+import re
+import signal
+import subprocess
+import threading
+
+import pytest
+
+from tests.integrations.common.postgres import Postgres
+from tests.integrations.proxy.database_proxy import Client, Proxy, ProxyCase, Relay, query
+from tests.support.harness import INTEGRATIONS_LAPSE, WAIT_TIMEOUT_S, eventually, run
+from tests.support.proxies import fetch
+
+pytestmark = pytest.mark.slow
+
+# The extreme values of each setting that a user can change, by category. A string has no maximum, so it gets a list.
+EXTREMES = """select json_object_agg(category, settings) from (select category, json_object_agg(name, case vartype
+    when 'bool' then '{off,on}' when 'enum' then array[enumvals[1], enumvals[cardinality(enumvals)]]
+    when 'string' then array['', repeat(coalesce(boot_val, '') || ',', 20) || coalesce(boot_val, '')]
+    else array[min_val, max_val] end order by name) as settings
+    from pg_settings where context = 'user' group by category) categories"""
+PLANNER = {"geqo_threshold": "2", "geqo_generations": "2147483647"}
+# These overloads stand for an unknown setting that makes a statement of the proxy run for days. The first stalls the
+# inspection of a session whose work_mem is 4711 kB, and the second stalls each rollback.
+STALL_LOGINS = """create function pg_catalog.concat_ws(text, text, text) returns text language sql as $$
+    select pg_sleep(3600) where current_setting('work_mem') = '4711kB'; select array_to_string(array[$2, $3], $1)$$"""
+STALL_ROLLBACKS = """create function pg_catalog.format(text, text) returns text language sql as $$
+    select pg_sleep(3600) where current_setting('application_name') = 'lapse proxy: rollback';
+    select format($1, variadic array[$2])$$"""
+PREPARE = "begin; select from orders; prepare transaction 'later'"
+
+
+class Settings(ProxyCase):
+    @staticmethod
+    def make_server():
+        return Postgres({"max_prepared_transactions": 1})
+
+    def setUp(self):
+        self.grant("read", "write", subject="user:dev2")
+        self.bystander = self.client("write", "dev2")
+        self.admin = self.enterContext(self.server.session("postgres"))
+        self.addCleanup(self.admin.ask, "delete from pg_db_role_setting")
+
+    def tearDown(self):
+        self.bystander.ask(query("select from orders"))
+
+    def start_login(self, person="dev1", options="", proxy=None):
+        conninfo = f"{(proxy or self.proxy).conninfo('read', person=person)} options='{options}'"
+        client = subprocess.Popen(
+            ["psql", "-XAtqc", "show work_mem", conninfo], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        )
+        self.enterContext(client)
+        self.addCleanup(client.kill)
+        return client
+
+    def output_of(self, client, timeout_s=WAIT_TIMEOUT_S):
+        return client.communicate(timeout=timeout_s)[0].strip()
+
+    def stall(self, definition):
+        self.server.sql(definition)
+        self.addCleanup(self.server.sql, f"drop function {definition.split(' returns')[0].split('function ')[1]}")
+
+    def stalled(self):
+        return self.admin.ask("select pid from pg_stat_activity where wait_event = 'PgSleep'").split()
+
+    def assert_no_role_settings(self):
+        self.assertEqual(self.admin.ask("select count(*) from pg_db_role_setting"), "0")
+
+    # --- all settings -------------------------------------------------------------------------------------------------
+
+    def attack_with(self, settings, attacker):
+        options = " ".join(f"-c {name}=" + value.replace(" ", "\\ ") for name, value in settings.items())
+        try:
+            Client(self.proxy, options=options).close()
+        except AssertionError as error:  # The server may reject the settings.
+            self.assertNotRegex(str(error), "timed out|timeout expired", settings)
+        for name, value in settings.items():
+            attacker.exchange(query(f"alter role current_user set {name} = '{value}'"))
+        with contextlib.closing(Client(self.proxy, person="dev2")) as other:
+            other.ask(query("select 1 / (count(*) = 0)::int from pg_settings where source = 'user'"))
+
+    @pytest.mark.enumeration(has_sample=True)
+    def test_G11_no_extreme_setting_stops_another_login_or_a_revocation(self):
+        """Some settings are harmful only together, so the test combines those of each category."""
+        for category, extremes in json.loads(self.server.sql(EXTREMES)).items():
+            singles = [(name, value) for name, values in extremes.items() for value in values]
+            # The server rejects most lists, and one rejected option would hide the others.
+            lists = {name for name, values in extremes.items() if values[0] == ""}
+            cases = [{name: values[i] for name, values in extremes.items() if name not in lists} for i in (0, 1)]
+            cases += [{name: value} for name, value in singles if name in lists or os.environ.get("LAPSE_LONG") == "1"]
+            if "Genetic" in category:
+                cases += [dict(pair) for pair in itertools.combinations(singles, 2) if pair[0][0] != pair[1][0]]
+            with self.subTest(category):
+                grant, attacker, logged = self.grant(), self.client(), len(self.proxy.log())
+                for settings in cases:
+                    self.attack_with(settings, attacker)
+                self.assertNotRegex(self.proxy.log()[logged:], "timed out|timeout expired|cannot reset")
+                self.assertTrue(*self.revoked(grant))
+                self.assertNotIn(attacker.pid, self.backends())
+
+    def test_G5_a_prepared_transaction_is_rolled_back_despite_all_settings_of_its_role(self):
+        """The transaction also locks the role's settings, so the proxy cannot reset them first."""
+        extremes = [item for group in json.loads(self.server.sql(EXTREMES)).values() for item in group.items()]
+        smallest = {name: "1" if name.endswith("timeout") else values[0] for name, values in extremes}
+        for settings in PLANNER, smallest, {name: values[1] for name, values in extremes}:
+            grant, attacker = self.grant(), self.client()
+            for name, value in settings.items():
+                attacker.exchange(query(f"alter role current_user set {name} = '{value}'"))
+            attacker.ask(query("begin; alter role current_user set work_mem = '5MB'; prepare transaction 'later'"))
+            self.revoked(grant)
+            self.wait_enforced(grant)
+            self.assertEqual(self.admin.ask("select gid from pg_prepared_xacts"), "")
+            self.assertEqual(self.output_of(self.start_login("dev2")), "4MB")
+
+    def test_G11_a_hidden_setting_with_a_long_invalid_value_is_reset(self):
+        """The server ignores such a value, but sends it to each login in a warning."""
+        self.grant()
+        attacker = self.client()
+        attacker.ask(query("set client_min_messages = error"))
+        for name in "role", "default_text_search_config":
+            statement = f"format('alter role current_user set {name} = %L', repeat('x', 100000))"
+            attacker.ask(query(f"do $$begin execute {statement}; end$$"))
+            self.assertEqual(self.output_of(self.start_login("dev2")), "4MB")
+            self.assert_no_role_settings()
+
+    def test_G11_a_setting_for_another_database_affects_no_login(self):
+        self.grant()
+        self.client().ask(
+            query("do $$begin end$$; alter role current_user in database template1 set plpgsql.extra_errors = 'all'")
+        )
+        self.assertEqual(self.output_of(self.start_login("dev2")), "4MB")
+        output = run(INTEGRATIONS_LAPSE, "proxy", "--check", "--config", self.proxy.args[-1], check=False).stdout
+        self.admin.ask(re.search("ALTER ROLE .* RESET ALL", output)[0])
+        self.assert_no_role_settings()
+
+    # --- statements that never complete -------------------------------------------------------------------------------
+
+    def test_G5_stalled_logins_leave_workers_to_others_and_a_revocation_terminates_them(self):
+        grant = self.grant()
+        self.client()
+        self.stall(STALL_LOGINS)
+        clients = [self.start_login(options="-c work_mem=4711") for _ in range(10)]
+        stalled = eventually("four logins are stalled", lambda: len(self.stalled()) >= 4 and self.stalled())
+        self.assertEqual(self.output_of(self.start_login("dev2")), "4MB")
+        self.assertEqual((len(stalled), self.stalled(), [c.poll() for c in clients]), (4, stalled, 10 * [None]))
+        self.assertTrue(*self.revoked(grant))
+        self.assertEqual(self.stalled(), [])
+        outputs = "".join(map(self.output_of, clients))
+        self.assertEqual((outputs.count("FATAL"), outputs.count("your access has ended: REVOKED")), (10, 4), outputs)
+
+    def test_G11_stalled_statements_time_out_and_delay_no_other_revocation(self):
+        """One statement inspects a session, and the other rolls a transaction back."""
+        self.stall(STALL_LOGINS)
+        self.stall(STALL_ROLLBACKS)
+        writer = self.grant("write")
+        self.client("write").ask(query(PREPARE))
+        self.assertFalse(self.revoked(writer)[0])
+        (rollback,) = eventually("the rollback is stalled", self.stalled)
+        reader, attacker = self.grant(), self.client()
+        attacker.ask(query("alter role current_user set work_mem = 4711"))
+        other = self.start_login("dev2")
+        stalled = eventually("the login is stalled too", lambda: set(self.stalled()) - {rollback})
+        self.assertTrue(*self.revoked(reader))
+        self.assertEqual(self.output_of(other), "4MB")
+        eventually("both backends are terminated", lambda: not {rollback, *stalled} & set(self.stalled()))
+        self.assertFalse(self.is_enforced(writer))
+        self.server.sql(STALL_ROLLBACKS.replace("create", "create or replace").replace("3600", "0"))
+        self.admin.ask("select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'PgSleep'")
+        self.wait_enforced(writer)
+
+    # --- logins that take minutes -------------------------------------------------------------------------------------
+
+    def start_slow_reset(self, name):
+        """Starts a proxy whose login for a reset is delayed. Returns it, a waiting client, and the event that releases
+        the login."""
+        relay, is_delayed, release = Relay(self, self.server), threading.Event(), threading.Event()
+        proxy = Proxy(self, name, server=f"unix:{relay.path}").start()
+        self.addCleanup(proxy.stop, signal.SIGINT)
+        self.addCleanup(release.set)
+        eventually("the proxy admits the user", lambda: proxy.psql("read", "").returncode == 0)
+        relay.hooks[b"-c work_mem="] = lambda: is_delayed.set() or not release.wait()
+        self.assertEqual(proxy.psql("read", "alter role current_user set work_mem = '5MB'").returncode, 0)
+        first = self.start_login(proxy=proxy)
+        eventually("the reset has begun", is_delayed.is_set)
+        return proxy, first, release
+
+    def test_G11_a_slow_reset_delays_only_its_role_and_outlasts_the_login_that_started_it(self):
+        grant = self.grant()
+        proxy, first, release = self.start_slow_reset("slow")
+        logins = self.server.log().count("user=orders_read")
+        others = [self.start_login("dev2", proxy=proxy) for _ in range(6)]
+        self.assertEqual(proxy.psql("write", "select 1", person="dev2").stdout, "1\n")
+        self.assertTrue(*self.revoked(grant))
+        self.assertIn("your access has ended: REVOKED", self.output_of(first))
+        # This takes longer than the timeout of an ordinary login.
+        eventually(
+            "the proxy reports the role",
+            lambda: "still resetting the settings of the role orders_read" in fetch(proxy.metrics_port, "/readyz")[2],
+            pause_s=0.2,
+        )
+        self.assertEqual(self.server.log().count("user=orders_read"), logins)
+        sibling = Proxy(self, "sibling").start()
+        self.addCleanup(sibling.stop, signal.SIGINT)
+        eventually("the waiting logins delay no scan", lambda: "finished checking for access" in sibling.log())
+        release.set()
+        self.assertEqual(list(map(self.output_of, others)), 6 * ["4MB"])
+
+    def test_a_slow_reset_does_not_delay_the_exit(self):
+        self.grant()
+        proxy, first, _ = self.start_slow_reset("stopping")
+        self.assertEqual(proxy.stop(signal.SIGINT), 0)
+        self.assertIn("the proxy is restarting", self.output_of(first))
+
+    @pytest.mark.long
+    def test_G11_a_list_of_tablespaces_that_exceeds_the_timeout_of_a_login_is_reset(self):
+        grant = self.grant()
+        self.client().ask(
+            query(
+                "select from set_config('temp_tablespaces', repeat('pg_default,', 20000000) || 'pg_default', false);"
+                "alter role current_user set temp_tablespaces from current"
+            )
+        )
+        self.assertTrue(*self.revoked(grant))
+        self.assertEqual(self.output_of(self.start_login("dev2"), timeout_s=700), "4MB")
+        self.assert_no_role_settings()
