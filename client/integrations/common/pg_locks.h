@@ -18,7 +18,7 @@ extern const char pg_locks_acquire[];
 /* Returns a word for each kind of waiting session. Run it every PG_LOCKS_YIELD_MS, after pg_stat_clear_snapshot().
  *
  *   administrator   An administrator needs one of the locks, as for VACUUM FULL or REINDEX, and logins queue behind it.
- *                   The caller must release the locks for a moment.
+ *                   A standby's recovery also counts. The caller must release the locks for a moment.
  *   user            Another role has requested such a lock. The caller must run pg_locks_cancel_users.
  *   transaction     CREATE INDEX CONCURRENTLY or pg_repack waits for the transaction to finish. Any owner of a table
  *                   can cause this, so the caller must first acquire the locks on another connection. */

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from tests.integrations.common.postgres import Postgres
-from tests.integrations.proxy.database_proxy import ProxyCase, query
+from tests.integrations.common.postgres import TRUST, Postgres, Session, Standby
+from tests.integrations.proxy.database_proxy import Proxy, ProxyCase, query
 from tests.support.harness import eventually
 from tests.support.proxies import fetch
 
@@ -19,7 +19,7 @@ TERMINATED = "exclusive lock on a system catalog"
 class Locks(ProxyCase):
     @staticmethod
     def make_server():
-        return Postgres({"max_prepared_transactions": 1})
+        return Postgres({"max_prepared_transactions": 1}, TRUST + "host replication all 127.0.0.1/32 trust\n")
 
     @classmethod
     def setUpClass(cls):
@@ -158,6 +158,23 @@ class Locks(ProxyCase):
             "VACUUM removes the dead rows",
             lambda: " 0 are dead but not yet removable" in self.admin.ask("vacuum (verbose, truncate off) pg_class"),
         )
+
+    def test_G11_the_recovery_of_a_standby_receives_the_reserved_locks(self):
+        """The standby replays the exclusive locks of the primary, such as that for the truncation of a catalog."""
+        standby = self.enterContext(Standby(self.server, settings={"max_standby_streaming_delay": -1}))
+        proxy = Proxy(self, "standby", server=f"unix:{standby.socket}").start()
+        self.addCleanup(proxy.stop, signal.SIGINT)
+        eventually("the proxy admits the session", lambda: proxy.psql("read", "").returncode == 0)
+        session = self.enterContext(Session(proxy, "read", "orders"))
+        observer = self.enterContext(standby.session("postgres"))
+        observer.ask("set statement_timeout = '1s'")
+        for catalog in "pg_attribute", "pg_authid":
+            self.server.sql(f"set synchronous_commit = on; lock {catalog}; update orders set id = id where id = 1")
+            replayed = f"select pg_last_wal_replay_lsn() >= '{self.admin.ask('select pg_current_wal_lsn()')}'"
+            eventually("the standby has replayed the lock", lambda: observer.ask(replayed) == "t")
+        self.assertEqual(session.ask("select count(*) from orders"), "100")
+        self.assertTrue(*self.revoked(self.granted))
+        self.assertEqual(standby.backends("orders_read"), [])
 
     def test_the_watchdog_reserves_its_locks_without_jit_compilation(self):
         pid = self.admin.ask("select pid from pg_stat_activity where application_name ^@ 'lapse proxy: watchdog'")
