@@ -413,6 +413,26 @@ class SessionRoles(ProxyCase):
             self.run_as("admin", "; ".join(printed))
         self.assertEqual(self.check()[0], 0)
 
+    def test_G8_check_rejects_the_owner_of_the_database_and_accepts_the_guide_for_migrations(self):
+        self.disable_prepared_transactions()
+        self.server.sql("alter database orders owner to orders_write")
+        code, output = self.check()
+        self.assertEqual(code, 1, output)
+        self.server.sql(re.search("orders_write owns the database.*: (.*)", output)[1])
+        self.assertEqual(self.check()[0], 0)
+
+        self.server.sql("alter database orders owner to admin")
+        self.run_as("admin", "create role orders_migrate; grant connect on database orders to orders_migrate")
+        if major_version() >= 16:
+            self.run_as("admin", from_guide("ADMIN TRUE").replace("orders_write", "orders_migrate"))
+        self.run_as("admin", from_guide("OWNER TO", heading="## Run migrations"))
+        code, output = self.check(**{"role.migrate": "orders_migrate"})
+        self.assertEqual(code, 0, output)
+        proxy, _ = self.start_proxy(**{"role.migrate": "orders_migrate"}), self.grant("migrate")
+        migration = "alter table orders add n int; create table later ()"
+        eventually("the migration succeeds", lambda: proxy.psql("migrate", migration).returncode == 0)
+        self.run_as("app", "table later; update orders set n = 1")
+
     def test_check_and_the_scanner_report_a_member_of_a_session_role(self):
         self.disable_prepared_transactions()
         self.grant("write")
