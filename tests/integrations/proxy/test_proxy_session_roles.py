@@ -20,6 +20,7 @@ HBA = "local all postgres trust\nhost replication all 127.0.0.1/32 trust\nlocal 
 SERVICE = """CREATE ROLE admin LOGIN CREATEROLE PASSWORD 'secret'; CREATE ROLE app LOGIN PASSWORD 'secret';
 GRANT pg_signal_backend, pg_read_all_stats TO admin WITH ADMIN OPTION"""
 TABLE = "CREATE TABLE orders AS SELECT 'new' AS state"
+NO_SELF_GRANT = "select set_config(name, '', false) from pg_settings where name = 'createrole_self_grant'"
 UPDATE = "update orders set state = 'written'"
 SESSION_ROLES = "from pg_roles where rolname ^@ 'lapse_session_'"
 SCAN_COMPLETE = "finished checking for access left by earlier processes"
@@ -44,7 +45,10 @@ class SessionRoles(ProxyCase):
         cls.passwords.chmod(0o600)
 
     def setUp(self):
-        self.server = self.enterContext(Postgres({"max_prepared_transactions": 5, "log_line_prefix": "%c "}, HBA))
+        settings = {"max_prepared_transactions": 5, "log_line_prefix": "%c "}
+        if major_version() >= 16:
+            settings["createrole_self_grant"] = "set, inherit"
+        self.server = self.enterContext(Postgres(settings, HBA))
         self.server.sql(SERVICE)
         self.server.sql("CREATE DATABASE orders OWNER admin")
         self.run_as("admin", f"{TABLE}; REVOKE CONNECT ON DATABASE orders FROM PUBLIC; {from_guide('CREATEROLE')}")
@@ -186,7 +190,10 @@ class SessionRoles(ProxyCase):
         self.disable_prepared_transactions()
         proxy, grant = self.start_proxy(), self.grant("write")
         bystander, owner = self.connect_bystander(proxy), self.connect(proxy)
-        self.assertEqual(owner.ask("set role none; select lo_from_bytea(4711, 'kept')"), "4711")
+        self.run_as("admin", "grant create on schema public to orders_write")
+        self.assertEqual(
+            owner.ask("set role none; create table migrated (); select lo_from_bytea(4711, 'kept')"), "4711"
+        )
         self.assertTrue(*self.revoked(grant))
         invalid = proxy.conninfo("write", person="dev2") + " options=-cwork_mem=0"
         for _ in range(3):
@@ -213,7 +220,15 @@ class SessionRoles(ProxyCase):
         self.assertIn("app", standing)
         self.assertNotIn("lapse_session_", standing)
         self.run_as("lapse_proxy", re.search(r"as lapse_proxy: (.*)", output)[1])
-        self.assertNotIn(owner.role, self.roles())
+        self.assert_repaired(owner.role)
+
+    def assert_repaired(self, role):
+        """The role's large object and table belong to the action's role, and the control role has no access."""
+        self.assertNotIn(role, self.roles())
+        owners = "select lomowner::regrole from pg_largeobject_metadata union all"
+        owners += " select relowner::regrole from pg_class where relname = 'migrated'"
+        self.assertEqual(self.server.sql(owners, "orders"), "orders_write\norders_write")
+        self.assertIn("permission denied", self.log_in("lapse_proxy", "table migrated").stderr)
 
     def count_rows_of_logins(self, proxy):
         """Returns the rows that five logins read from the catalogs of roles. A backend reports them when it exits.
@@ -248,7 +263,8 @@ class SessionRoles(ProxyCase):
         proxy, _ = self.start_proxy(), self.grant("write")
         bystander, owner, other = self.connect_bystander(proxy), self.connect(proxy), self.connect(proxy)
         pin = f"alter default privileges grant select on tables to {other.role}, {bystander.role}"
-        self.assertEqual(owner.ask(f"set role none; {pin}; select lo_create(4711)"), "4711")
+        self.run_as("admin", "grant create on schema public to orders_write")
+        self.assertEqual(owner.ask(f"set role none; {pin}; create table migrated (); select lo_create(4711)"), "4711")
         self.server.sql(f"select pg_terminate_backend({owner.pid}, 60000), pg_terminate_backend({other.pid}, 60000)")
 
         def have_lost_membership():
@@ -259,6 +275,42 @@ class SessionRoles(ProxyCase):
         script = from_reference("gexec", heading="## Session roles").replace("\\gexec", "")
         self.run_as("lapse_proxy", self.log_in("lapse_proxy", script).stdout.replace("\n", ";"))
         self.assertEqual(self.roles() & {owner.role, other.role, bystander.role}, {bystander.role})
+        self.assert_repaired(owner.role)
+
+    def test_check_never_gives_objects_to_a_role_that_is_not_an_action(self):
+        """After a restore from a dump, the OID in the name of a session role can be that of any role."""
+        role = self.server.sql("select format('lapse_session_%s_0', 'admin'::regrole::oid)")
+        self.server.sql(f"create role {role}; alter table orders owner to {role}", "orders")
+        self.assertIn(f'REASSIGN OWNED BY {role} TO "ROLE OF THE ACTION"', self.check()[1])
+
+    def test_G11_logins_do_not_depend_on_the_settings_of_the_server(self):
+        """The server writes India's time zone as IST, and reads that as Israel's."""
+        self.disable_prepared_transactions()
+        self.grant("write")
+        for zone in "Asia/Kolkata", "Asia/Shanghai", "America/Havana":
+            self.run_as("admin", "alter database orders set datestyle = 'SQL, DMY'")
+            self.run_as("admin", f"alter database orders set timezone = '{zone}'")
+            session = self.connect(self.start_proxy(zone.replace("/", "-")))
+            self.assertIn(session.role, self.roles("rolvaliduntil - now() between '-1 min' and '1 min'"))
+            self.assertEqual(session.ask("show datestyle"), "SQL, DMY")
+        self.assertIn("permission denied", self.log_in("lapse_proxy", "table orders").stderr)
+        self.assertEqual(self.check()[0], 0)
+
+    def test_G11_options_for_the_planner_do_not_stall_a_login(self):
+        proxy, _ = self.start_proxy(), self.grant("write")
+        self.connect(proxy)
+        conninfo = proxy.conninfo("write") + " options='-c geqo_threshold=2 -c geqo_generations=2147483647'"
+        self.assertEqual(run("psql", "-XAtc", "table orders", conninfo).stdout, "new\n")
+
+    def test_a_login_in_progress_is_not_standing_access(self):
+        relay, outputs = Relay(self, self.server), []
+        proxy, _ = self.start_proxy(server=f"unix:{relay.path}"), self.grant("write")
+        relay.hooks[STEPS[2]] = lambda: outputs.append((self.roles("rolcanlogin"), self.check()[1]))
+        role = self.connect(proxy).role
+        self.assertTrue(outputs[0][0])
+        self.assertNotIn("lapse_session_", outputs[0][1])
+        self.server.sql(f"alter role {role} login valid until 'infinity'")
+        self.assertRegex(self.check()[1], f"standing access.*{role}")
 
     def test_G5_a_user_cannot_remove_the_row_policy_of_the_reference(self):
         self.disable_prepared_transactions()
@@ -422,7 +474,9 @@ class SessionRoles(ProxyCase):
         self.assertEqual(self.check()[0], 0)
 
         self.server.sql("alter database orders owner to admin")
-        self.run_as("admin", "create role orders_migrate; grant connect on database orders to orders_migrate")
+        self.run_as(
+            "admin", f"{NO_SELF_GRANT}; create role orders_migrate; grant connect on database orders to orders_migrate"
+        )
         if major_version() >= 16:
             self.run_as("admin", from_guide("ADMIN TRUE").replace("orders_write", "orders_migrate"))
         self.run_as("admin", from_guide("OWNER TO", heading="## Run migrations"))
@@ -452,7 +506,7 @@ class SessionRoles(ProxyCase):
         self.assertNotIn("cannot drop", self.check()[1])
 
         role = self.server.sql("select format('lapse_session_%s_0', 'orders_read'::regrole::oid)")
-        self.run_as("admin", f"create role {role} in role orders_read")
+        self.run_as("admin", f"{NO_SELF_GRANT}; create role {role} in role orders_read")
         code, output = self.check()
         self.assertEqual((code, f"DROP ROLE {role}" in output), (0, major_version() >= 16), output)
 
