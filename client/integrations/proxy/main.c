@@ -8,6 +8,15 @@
 #include "client/cli/point_check.h"
 #include "client/integrations/proxy/proxy.h"
 
+static int check_servers(struct cli *cli, const struct proxy_config *config)
+{
+    static const char unreadable[] =
+        CHECK_SETTINGS_OK ", but some roles cannot read the tables or sequences listed above";
+    bool has_unreadable_tables;
+    const uint32_t n_faults = proxy_check(config, check_print_fault, cli, &has_unreadable_tables);
+    return check_finish(cli, n_faults, has_unreadable_tables ? unreadable : CHECK_SERVERS_OK);
+}
+
 static int cmd_proxy(struct cli *cli)
 {
     struct lapse_error error;
@@ -21,7 +30,7 @@ static int cmd_proxy(struct cli *cli)
     if (lapse_is_ok(result) && cli_given(cli, "check-config"))
         code = check_finish(cli, 0, CHECK_SETTINGS_OK);
     else if (lapse_is_ok(result) && cli_given(cli, "check"))
-        code = check_finish(cli, proxy_check(config, check_print_fault, cli), CHECK_SERVERS_OK);
+        code = check_servers(cli, config);
     else if (lapse_is_ok(result))
         result = proxy_run(cli_text(cli, "config"), config, cli_given(cli, "accept-new-history"), &error);
     free(config);

@@ -23,9 +23,10 @@
 lapse_result proxy_run(const char *file, const struct proxy_config *config, bool accept_new_history,
                        struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Implements `lapse proxy --check`. Reports each problem on the servers, and returns the number of faults. */
+/* Implements `lapse proxy --check`. Reports each problem on the servers, and returns the number of faults. A table
+ * that a role cannot read may be intended, so it only sets `*has_unreadable_tables`. */
 typedef void (*proxy_fault_cb)(void *arg, const char *database, const char *fault);
-uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, void *arg);
+uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, void *arg, bool *has_unreadable_tables);
 /* Checks the roles on a worker while the proxy runs, and logs the faults. It uses one connection, and copies
  * `config`. */
 void proxy_check_async(const struct proxy_config *config, struct worker_pool *pool);

@@ -230,6 +230,7 @@ class Setups(ProxyCase):
         self.assertIn("the role stock_read cannot read 1 table: hr.salaries. ", output)
         self.assertIn("as the role stock_read, which cannot read the sequence public.later_id_seq: ", output)
         self.assertNotIn("as the role stock_write, which", output)
+        self.assertNotIn("ready", output)
 
     def test_checks_pass_after_an_administrator_without_superuser_has_run_their_statements(self):
         managed = self.enterContext(Postgres())

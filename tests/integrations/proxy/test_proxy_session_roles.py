@@ -17,8 +17,10 @@ from tests.support.harness import LAPSE, Cluster, eventually, run
 pytestmark = pytest.mark.slow
 
 HBA = "local all postgres trust\nhost replication all 127.0.0.1/32 trust\nlocal all all scram-sha-256\n"
-SERVICE = """CREATE ROLE admin LOGIN CREATEROLE PASSWORD 'secret'; CREATE ROLE app LOGIN PASSWORD 'secret';
-GRANT pg_signal_backend, pg_read_all_stats TO admin WITH ADMIN OPTION"""
+SERVICE = """CREATE ROLE admin LOGIN CREATEROLE PASSWORD 'secret'; CREATE ROLE other LOGIN PASSWORD 'secret';
+GRANT pg_signal_backend, pg_monitor TO admin WITH ADMIN OPTION"""
+APPLICATION = """CREATE ROLE app LOGIN PASSWORD 'secret'; GRANT CREATE ON SCHEMA public TO app;
+REVOKE CONNECT ON DATABASE orders FROM PUBLIC; GRANT CONNECT ON DATABASE orders TO app, other"""
 TABLE = "CREATE TABLE orders AS SELECT 'new' AS state"
 NO_SELF_GRANT = "select set_config(name, '', false) from pg_settings where name = 'createrole_self_grant'"
 UPDATE = "update orders set state = 'written'"
@@ -51,8 +53,9 @@ class SessionRoles(ProxyCase):
         self.server = self.enterContext(Postgres(settings, HBA))
         self.server.sql(SERVICE)
         self.server.sql("CREATE DATABASE orders OWNER admin")
-        self.run_as("admin", f"{TABLE}; REVOKE CONNECT ON DATABASE orders FROM PUBLIC; {from_guide('CREATEROLE')}")
-        self.run_as("admin", "ALTER ROLE lapse_proxy PASSWORD 'secret'; GRANT CONNECT ON DATABASE orders TO app")
+        self.run_as("admin", f"{NO_SELF_GRANT}; {APPLICATION}")
+        self.run_as("app", TABLE)
+        self.run_as("admin", f"{from_guide('CREATEROLE')} ALTER ROLE lapse_proxy PASSWORD 'secret'")
         if major_version() >= 16:
             self.run_as("admin", from_guide("ADMIN TRUE"))
 
@@ -156,7 +159,7 @@ class SessionRoles(ProxyCase):
         self.assertFalse(self.is_running(session))
         for role in session.role, "orders_write":
             self.assertEqual(self.log_in(role, password="mine").returncode, 2)
-        self.assertIn("permission denied", self.log_in("app", UPDATE).stderr)
+        self.assertIn("permission denied", self.log_in("other", UPDATE).stderr)
 
         log_id = re.search(r"(?m)^(\S+) STATEMENT: +set role lapse_proxy", self.server.log())[1]
         lines = map(json.loads, proxy.statements.read_text().splitlines())
@@ -439,17 +442,30 @@ class SessionRoles(ProxyCase):
 
     # --- --check ------------------------------------------------------------------------------------------------------
 
+    def test_the_guide_covers_later_tables_and_check_is_not_ready_without_them(self):
+        self.disable_prepared_transactions()
+        self.run_as("app", "create table later (id serial)")
+        expected = re.search("expected-superusers = (.*)", from_guide("session-roles = yes"))[1]
+        code, output = self.check(**{"expected-superusers": expected})
+        self.assertEqual((code, "the servers are ready" in output), (0, True), output)
+        self.assertNotRegex(output, "standing access.*(lapse_proxy|admin)")
+        self.grant("write")
+        self.assertEqual(self.connect(self.start_proxy()).ask("insert into later default values returning id"), "1")
+        self.run_as("admin", "create table forgotten ()")
+        code, output = self.check()
+        self.assertEqual((code, "public.forgotten" in output, "ready" in output), (0, True, False), output)
+
     def test_check_prints_the_statements_that_are_missing(self):
         self.disable_prepared_transactions()
         self.run_as(
             "admin",
-            "alter role lapse_proxy nocreaterole; revoke pg_signal_backend, pg_read_all_stats from lapse_proxy; "
+            "alter role lapse_proxy nocreaterole; revoke pg_signal_backend, pg_monitor from lapse_proxy; "
             "alter role orders_read login valid until '1970-01-01'; grant orders_read to app",
         )
         first = {
             "ALTER ROLE lapse_proxy CREATEROLE",
             "GRANT pg_signal_backend TO lapse_proxy",
-            "GRANT pg_read_all_stats TO lapse_proxy",
+            "GRANT pg_monitor TO lapse_proxy",
             "ALTER ROLE orders_read NOLOGIN",
             "REVOKE orders_read FROM app",
         }
