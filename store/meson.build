@@ -44,6 +44,7 @@ store_sources = [
     'lookup/permissions.c',
     'lookup/point_lookup.c',
     'lookup/policy_index.c',
+    'lookup/removed_relatives.c',
     'lookup/review_index.c',
     'lookup/role_expiry_lookup.c',
     'lookup/role_grants.c',

@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "client/cli/known_name.h"
 #include "client/rpc.h"
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 
 /* Defines a list by wrapping a liblapse call with `void *` for its arguments and pages. */
@@ -143,13 +142,10 @@ lapse_result cli_read_lock_revision(struct cli *cli, uint64_t *revision, struct 
     const struct lapse_list_objects_args args = {.page_size = 1};
     struct lapse_lock_list list;
     *revision = 0;
-    /* The list is linearizable, so the node has also applied any earlier change of the level. */
     lapse_result result = lapse_list_locks(cli->client, &args, cli->timeout_ms, &list, error);
     if (!lapse_is_ok(result))
         return result.code == LAPSE_PERMISSION_DENIED ? lapse_ok() : result;
-    result = cli_read_feature_level(cli, error);
-    if (cli->feature_level >= LEVEL_FIFTH)
-        *revision = list.revision;
+    *revision = list.revision;
     lapse_lock_list_free(&list);
     return result;
 }

@@ -7,7 +7,7 @@
 #define EXPOSURE_REASON_STOPPED "the point stopped without verifying that all of its sessions were terminated"
 /* A session has an exposure of its own, because that of its instance would not match every command that covers it. */
 #define EXPOSURE_REASON_RESTARTING "the point is passing the session to its next process"
-/* From feature level 5, one exposure with this reason stands for all sessions that a presenter has opened with the same
+/* One exposure with this reason stands for all sessions that a presenter has opened with the same
  * logins. It names no grant, and matches only the commands that cover that presenter or those logins. */
 #define EXPOSURE_REASON_PRESENTER "the point is passing a presenter's sessions to its next process"
 

@@ -7,23 +7,17 @@
 #include "proto/command/command.h"
 #include "proto/command/levels.h"
 
-#define LEVEL_NEWEST LEVEL_FIFTH
+#define LEVEL_NEWEST LEVEL_SIXTH
 
 /* The number of fields, in all messages that a command can contain, that every supported level allows. It excludes the
  * attributes of a grant, which declare their levels in the schema (docs/internals/add-a-field.md). */
-#define FIRST_LEVEL_FIELDS 598
+#define FIRST_LEVEL_FIELDS 604
 
 #define ATTRIBUTE(number, level) {&layout_disk_grant_terms, number, level},
 
 /* The levels of the fields that FIRST_LEVEL_FIELDS does not count. */
 const struct level_field level_fields[] = {
     GRANT_ATTRIBUTE_LEVELS(ATTRIBUTE) /* Add fields here. */
-    {&layout_disk_unlock_command, 3, LEVEL_FIFTH},
-    {&layout_disk_enable_account_command, 3, LEVEL_FIFTH},
-    {&layout_disk_command, COMMAND_VERIFY_REVOCATIONS, LEVEL_FIFTH},
-    {&layout_disk_verify_revocations_command, 1, LEVEL_FIFTH},
-    {&layout_disk_command, COMMAND_RECORD_SETTLED_REVISION, LEVEL_FIFTH},
-    {&layout_disk_record_settled_revision_command, 1, LEVEL_FIFTH},
     {NULL, 0, 0},
 };
 

@@ -186,6 +186,8 @@ struct grant {
     int64_t end_recorded_ms; /* Later than ended_ms if the cluster was down or busy at the deadline. */
     uint64_t requested_revision, approved_revision, activated_revision, ended_revision;
     uint64_t revision; /* Revision of its latest event. */
+    /* Only the store sets these members (store/lookup/removed_relatives.h). */
+    bool has_removed_child, has_removed_extension;
 };
 
 /* Converts a time from a request to cluster time. A negative value -N means N ms from now, so that the caller's clock

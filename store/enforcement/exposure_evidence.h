@@ -14,9 +14,6 @@ void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revisi
 /* Returns true if the exposure is an EXPOSURE_ABSENT that lists no grants (`widened`), and the store may no longer have
  * every grant that its instance used. Only the grants that an exposure lists are protected from removal. */
 bool exposure_may_have_lost_grants(const struct store *store, const struct exposure *exposure);
-/* Returns true if feature level 4 may have removed a revoked grant whose sessions a registered instance has not
- * accounted for. */
-bool exposures_have_old_revocations(const struct store *store);
 /* Opens an exposure if the work of a removed instance may continue (E3). Call this function right after the event
  * POINT_ENDED. `confirmed` is the last revision that the instance confirmed, or 0 if that is unknown. */
 void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end, uint64_t confirmed);

@@ -7,12 +7,8 @@
 /* Removes a grant that is in a final state and has no children. If it was the last child, its parent becomes
  * removable. Returns the additional work for exposures, as an equivalent number of timers. */
 uint32_t transition_drop(struct store *store, uint32_t slot);
-/* At feature level 4, records an attempt to remove a grant at the end of its retention (store/state/availability.h).
- * Returns false if the record has changed, so that the grant may no longer be due. */
-bool retention_note_attempt(struct store *store, int64_t now_ms);
-/* Replaces the records of feature level 4. If that level may have removed grants whose end an instance has not
- * confirmed, they count as removed at the capacity limit. */
-void retention_leave_fourth_level(struct store *store);
+/* Records the revision from which removals leave marks (store/lookup/removed_relatives.h). */
+void retention_begin_marks(struct store *store);
 /* Removes the oldest grants in a final state while their number or size exceeds the limit, at most LIMIT_ADVANCE_BATCH
  * of them. Returns the number of removed grants. */
 uint32_t transition_trim(struct store *store);

@@ -69,7 +69,7 @@ static uint32_t advance_timers(struct apply *apply, uint32_t count)
         timers_prefetch(store);
         if (kind != HEAP_ENDED)
             fire_timer(apply, slot);
-        else if (retention_note_attempt(store, apply->now_ms))
+        else
             done += transition_drop(store, slot);
         done += transition_trim(store);
     }

@@ -8,6 +8,7 @@
  * request. */
 #include "store/operations/apply_approve.h"
 
+#include "proto/command/levels.h"
 #include "store/grants/transition.h"
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/extensions.h"
@@ -135,10 +136,16 @@ static lapse_result check_author(struct apply *apply, const struct grant *grant)
 }
 
 /* Rejects the extension of a revoked grant. REVOKE cancels such a request itself, but a bulk revocation affects only
- * matching grants and may leave it pending. */
+ * matching grants and may leave it pending. A grant that the store has removed may have been revoked, too. */
 static lapse_result check_extended(struct apply *apply, uint32_t slot)
 {
+    struct grant terms;
     uint32_t extended = extension_previous(apply->store, slot);
+    slot_read_shared(apply->store, slot, &terms);
+    if (extended == 0 && !grant_id_is_zero(terms.extends) && apply->store->level >= LEVEL_SIXTH)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the grant that this request extends has ended and is no longer stored; deny the request, "
+                          "and ask the requester to request a new grant");
     if (extended == 0 || state_at(apply->store, extended, apply->now_ms) != GRANT_REVOKED)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,

@@ -1,6 +1,5 @@
 #include "store/operations/apply_end.h"
 
-#include "proto/command/levels.h"
 #include "proto/grant/use.h"
 #include "store/grants/families.h"
 #include "store/grants/task_end.h"
@@ -72,7 +71,7 @@ lapse_result apply_use(struct apply *apply)
     if (count > 0) {
         /* Without `max_uses`, the counter saturates and the grant stays active. */
         uses = uses + count > LIMIT_USES_MAX ? LIMIT_USES_MAX : uses + count;
-        if (uses == max && apply->command->use.in_progress && apply->store->level >= LEVEL_FIFTH)
+        if (uses == max && apply->command->use.in_progress)
             record_last_use(apply, slot);
         transition_edit(apply, slot)->uses = uses;
         transition_move(apply, slot, transition);

@@ -122,6 +122,8 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
         slot_set_ending(store, slot, grant->ended_by, grant->reason);
     struct grant_record *record = record_edit(&store->records, slot);
     record->state = (uint8_t)grant->state;
+    record->has_removed_child = grant->has_removed_child;
+    record->has_removed_extension = grant->has_removed_extension;
     record->uses = grant->uses;
     record->times_used = grant->times_used;
     record->first_use_ms = u48_of((uint64_t)grant->first_use_ms);

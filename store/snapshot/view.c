@@ -235,6 +235,8 @@ static void put_grant(struct wire_writer *writer, const struct store_view *view,
     grant.state = (enum grant_state)record->state;
     grant.requester = string_at(chunks, record->requester);
     read_approvals(record, extra, chunks, &grant);
+    grant.has_removed_child = record->has_removed_child;
+    grant.has_removed_extension = record->has_removed_extension;
     grant.uses = record->uses;
     grant.times_used = record->times_used;
     grant.first_use_ms = (int64_t)u48_get(record->first_use_ms);

@@ -68,6 +68,8 @@ void record_read(const struct grant_record *record, const struct extra_approvals
     grant->policy = string_at(chunks, record->policy);
     pair_split(string_at(chunks, record->justification_and_task), &grant->justification, &grant->task);
     pair_split(string_at(chunks, record->ending), &grant->ended_by, &grant->reason);
+    grant->has_removed_child = record->has_removed_child;
+    grant->has_removed_extension = record->has_removed_extension;
     grant->uses = record->uses;
     grant->times_used = record->times_used;
     grant->first_use_ms = (int64_t)u48_get(record->first_use_ms);

@@ -38,9 +38,10 @@ struct grant_record {
     /* The deadline. Before approval, it is the requested deadline, or 0 if a duration was requested. */
     struct u48 deadline_ms;
     struct u48 requested_revision, approved_revision, activated_revision, revision;
-    struct u48 approval_ms; /* Time of the first approval. */
-    uint8_t state;          /* enum grant_state, or 0 if the slot is free. */
-    uint8_t n_approvals;    /* The first approval is in the record, the others in extra_approvals.h. */
+    struct u48 approval_ms;  /* Time of the first approval. */
+    uint8_t state;           /* enum grant_state, or 0 if the slot is free. */
+    uint8_t n_approvals : 6; /* The first approval is in the record, the others in extra_approvals.h. */
+    bool has_removed_child : 1, has_removed_extension : 1; /* See store/lookup/removed_relatives.h. */
     uint32_t uses;
     string_id subject;
     string_id resource;

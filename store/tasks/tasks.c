@@ -14,6 +14,7 @@
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/bulk_revocation_match.h"
 #include "store/lookup/extensions.h"
+#include "store/lookup/removed_relatives.h"
 #include "store/lookup/grant_state.h"
 #include "store/lookup/object_orders.h"
 #include "store/memory/pair.h"
@@ -366,6 +367,13 @@ static bool is_decided_root(const struct apply *apply, uint32_t slot)
     return terms.task_root && (state == GRANT_APPROVED || state == GRANT_ACTIVE);
 }
 
+static bool may_have_been_extended(const struct store *store, uint32_t slot)
+{
+    struct grant grant;
+    slot_read(store, slot, &grant);
+    return extension_next(store, slot) != 0 || relatives_may_lack_extension(store, &grant);
+}
+
 /* Returns true if the bulk revocation revokes the grant that started the task or one of its extensions, directly or as
  * a descendant. */
 static bool revokes_root(const struct apply *apply, const struct bulk_revocation_entry *entry, const struct task *task)
@@ -374,7 +382,7 @@ static bool revokes_root(const struct apply *apply, const struct bulk_revocation
     uint32_t slots[LIMIT_TASK_GRANTS], n = 1;
     slots[0] = slot_find(store, task->id);
     /* Revoking an extension of the task's first grant also terminates the task. */
-    if (slots[0] == 0 || extension_next(store, slots[0]) != 0)
+    if (slots[0] == 0 || may_have_been_extended(store, slots[0]))
         n = task_grants_live(store, task->id, slots);
     for (uint32_t i = 0; i < n; i++)
         for (uint32_t slot = is_decided_root(apply, slots[i]) ? slots[i] : 0; slot != 0;

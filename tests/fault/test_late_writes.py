@@ -24,7 +24,7 @@ from tests.fault.hostile import (
     grpc_message,
     literal,
 )
-from tests.support.harness import WAIT_TIMEOUT_S, Cluster, ClusterAtLevel4, eventually, grpc, message
+from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message
 from tests.support.request_examples import EXAMPLES
 
 PAUSE_S = 0.4  # Longer than LIMIT_CALLER_CONFIRMATION_MS, and than the short timeout below.
@@ -161,25 +161,20 @@ def test_the_command_reports_an_unknown_outcome_if_the_retry_of_an_unanswered_un
             cluster.lapse("operator", *unlock, code=3)
 
 
-@pytest.mark.parametrize("cluster_class, is_lifted", [(Cluster, False), (ClusterAtLevel4, True)])
-def test_G5_a_delayed_unlock_of_the_command_lifts_no_later_lock(cluster_class, is_lifted):
+def test_G5_a_delayed_unlock_of_the_command_lifts_no_later_lock():
     def lock_again_after_the_read(is_response):
         if not is_response and not has_locked and count_calls(node, "List") > 0:
             has_locked.append(lock(cluster, "db/a"))
 
-    with cluster_class(nodes=1) as cluster:
+    with Cluster(nodes=1) as cluster:
         (node,), has_locked, grant = cluster.nodes, [], cluster.request_active(resource="db/a")
         lock(cluster, "db/a")
         with relay_to(node, lock_again_after_the_read) as flags:
             done = cluster.lapse("operator", "unlock", "resource:db/a", "--reason", "reset", *flags, code=None)
-        assert has_locked and is_allowed(cluster, grant) == is_lifted
-        if is_lifted:
-            with pytest.raises(grpc.RpcError, match="requires feature level 5"):
-                cluster.call("operator", "Locks", "Unlock", name="resource:db/a", revision=1)
-        else:
-            assert done.returncode == 10 and "after you read revision" in done.stderr
-            cluster.lapse("operator", "unlock", "resource:db/a", "--reason", "reset")
-            assert is_allowed(cluster, grant)
+        assert has_locked and not is_allowed(cluster, grant)
+        assert done.returncode == 10 and "after you read revision" in done.stderr
+        cluster.lapse("operator", "unlock", "resource:db/a", "--reason", "reset")
+        assert is_allowed(cluster, grant)
 
 
 def test_only_unlocks_accept_a_revision():

@@ -7,7 +7,7 @@ import uuid
 import pytest
 
 from tests.support import documents
-from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message, principal, run
+from tests.support.harness import WAIT_TIMEOUT_S, Cluster, eventually, grpc, message, principal
 
 USERS = {name: f"user/{name}" for name in ("agent", "ci-7", "nightly", "probe")}
 pytestmark = pytest.mark.users(USERS, roles=dict.fromkeys(USERS, ["requester"]))
@@ -89,8 +89,6 @@ def test_G1_G8_a_requester_at_its_quota_gets_no_new_grant_and_keeps_all_other_ca
     assert not any(request_every_kind())
     log_line = f'"{principal("dev2")}","resource":"grants"'
     eventually("the log names the user", lambda: log_line in cluster.nodes[0].log())
-    script = documents.block("docs/operations/upgrade.md", "lapse list", heading="## Find the bulk requesters")
-    assert run("bash", "-euc", script, env=cluster.environment("operator")).stdout.split() == [principal("dev2")]
 
     assert request(cluster, "dev2", **first).id == counted.id
     assert cluster.grants("proxy1", "Use", grant_id=counted.id, count=1).grant.uses == 1

@@ -106,8 +106,8 @@ apt-get update
 apt list --upgradable 2>/dev/null | sed -n 's,/.*,,p' | xargs --no-run-if-empty apt-mark hold
 apt-get install --yes curl
 # A machine with the metapackage has the others as its dependencies.
-install_old lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy,server}
-apt-mark auto lapse lapse-{agent,client,console,mcp,probe,provisioner,proxy}
+install_old lapse lapse-{agent,client,console,mcp,probe,proxy,server}
+apt-mark auto lapse lapse-{agent,client,console,mcp,probe,proxy}
 END
   root=$previous runbook docs/getting-started/install.md "Start a node" | on_old
 }
@@ -164,7 +164,6 @@ test_upgrade_from_previous() {
 systemd-run --unit own-console --setenv HOME=/root lapse console --profile operator --no-browser --listen 127.0.0.1:7415
 eventually responds 200 http://127.0.0.1:7415/
 pid=\$(main_pid own-console)
-$(documented_command "Remove the provisioner" 2)
 $documented
 autoremove
 [ "\$(main_pid own-console)" = "\$pid" ]

@@ -10,7 +10,6 @@ set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
 . "$(dirname "$0")/from_previous.sh"
-. "$(dirname "$0")/provisioner_removal.sh"
 
 only=''
 case ${1:-} in
@@ -27,7 +26,6 @@ fi
 machines_begin "$dir" fresh
 [ -e "$dir/apt/InRelease" ] || die "$dir lacks the repository; build it: scripts/package"
 if [ "$only" = --upgrade ]; then
-  test_provisioner_removal "$dir"
   test_upgrade_from_previous "$dir"
   exit
 fi
@@ -313,6 +311,5 @@ apt-get purge -q --yes libpam-lapse lapse-{agent,client,console,mcp,probe,proxy,
 END
 machine_kill web1
 
-test_provisioner_removal "$dir"
 test_upgrade_from_previous "$dir"
 say "the packages work"

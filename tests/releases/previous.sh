@@ -1,9 +1,9 @@
 # Provides the sources of the previous release for upgrade tests. Source this file after scripts/lib.sh.
 # shellcheck shell=bash disable=SC2154
 
-previous_commit=1944a5aab5e01786b52a130a1a414905cb312cd2
+previous_commit=1395b9e83a1fa55683fe625f87077526827e114f
 # shellcheck disable=SC2034 # The tests read it.
-previous_version=1.0.0~rc.2
+previous_version=1.0.0~rc.3
 previous=$root/build-previous/$previous_commit
 
 # Copies the sources from the Git history to $previous, unless they are there. Exits with 77 (skipped) if the history lacks them.
@@ -23,7 +23,6 @@ package_previous_release() {
   local new=$previous-packages.new
   unpack_previous_release
   [ ! -d "$previous-packages" ] || return 0
-  install_missing libhiredis-dev libmariadb-dev # Only the previous release needs these libraries.
   rm -rf "$new"
   mkdir -p "$new/source"
   git -C "$root" archive "$previous_commit" | tar -C "$new/source" -x

@@ -125,19 +125,6 @@ def test_G5_an_upgrade_that_removes_a_pattern_closes_the_sessions(cluster, previ
         eventually("the successor resets the connection", lambda: is_closed(client))
 
 
-def test_G5_an_upgrade_refuses_a_table_with_is_scope_reduced(cluster, previous_agent):
-    with WebProxy(cluster, release=previous_agent) as site:
-        site.configure({"lease-ms": "scope = elsewhere/*\nlease-ms"})
-        site.restart()
-        grant = site.grant()
-        client = site.open(grant)
-        site.configure({"scope = elsewhere/*\n": ""})
-        site.link.connects.clear()  # Without a snapshot, the previous release does not clear the flag.
-        site.restart("listening for checks")
-        restart_as(site, AGENT, "removed from point.scope")
-        eventually("the successor resets the connection", lambda: is_closed(client))
-
-
 def test_G5_an_upgrade_keeps_the_exposure_of_a_session_from_a_removed_pattern(cluster, previous_agent):
     with Program(cluster, release=previous_agent) as site:
         grant = site.grant()

@@ -128,7 +128,7 @@ class Recordings:
 
 
 class RaisedRecordings(Recordings):
-    """The further tests of an unsupported release, whose data directory 1.0.0-rc.2 has raised to feature level 4. Its
+    """The further tests of an unsupported release, whose data directory 1.0.0-rc.3 has raised to feature level 5. Its
     snapshot contains old records. Its log and its backup are at the old level."""
 
     archive, description = "raised", "raised.json"
@@ -137,7 +137,7 @@ class RaisedRecordings(Recordings):
         done = run(LAPSED, *args, check=False, timeout=WAIT_TIMEOUT_S)
         self.assertEqual(done.returncode, os.EX_CONFIG, done.stderr)
         self.assertRegex(
-            done.stderr, "requires level 4; .* with Lapse 1.0.0-rc.2, run `lapse cluster upgrade`, .* release"
+            done.stderr, "requires level 5; .* with Lapse 1.0.0-rc.3, run `lapse cluster upgrade`, .* release"
         )
 
     def assert_directory_is_rejected(self):

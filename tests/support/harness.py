@@ -385,7 +385,7 @@ class Node:
 
 # Allows leases that are too long to expire during a test, even on a busy machine.
 LONG_LEASES = {"limits-lease-ms-max": 60000}
-# Exempts all users from the quota, which holds about 3,000 small grants or 190 of the largest. 1.0.0-rc.2 rejects it.
+# Exempts all users from the quota, which holds about 3,000 small grants or 190 of the largest.
 BULK_REQUESTERS = {"limits-bulk-requesters": "user:*"}
 # Lets one requester write 1,000 of the largest grants per second, for a test that needs much data.
 LARGE_WRITES = {"limits-writes-per-second": 20_000, **BULK_REQUESTERS}
@@ -398,7 +398,6 @@ class Cluster:
     # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster
     # uses half as much CPU time as with the defaults. A file that tests elections uses the fixture `default_timing`.
     timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
-    init_program = None  # The program that runs `init`, if it is not LAPSED.
 
     def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False, starter=False):
         """Prepares a cluster, which starts when the `with` block is entered.
@@ -452,7 +451,7 @@ class Cluster:
 
     def init(self, node):
         run(
-            self.init_program or LAPSED,
+            LAPSED,
             "init",
             "--cluster",
             self.name,
@@ -701,16 +700,6 @@ class Cluster:
 
 
 # --- generated code ---------------------------------------------------------------------------------------------------
-
-
-class AtLevel4:
-    """A mixin for a cluster that starts at feature level 4, as after an upgrade from 1.0.0-rc.2."""
-
-    init_program = BUILD / "tests/next/lapsed-oldest-level"
-
-
-class ClusterAtLevel4(AtLevel4, Cluster):
-    pass
 
 
 def cached_directory(name, make):

@@ -50,8 +50,8 @@ static bool keep_capabilities(uint64_t retained)
 
 lapse_result helper_drop_capabilities(bool has_privileged_port, struct lapse_error *error)
 {
-    /* With hidepid, /proc hides a process from readers that have fewer capabilities. After a rollback, the unit of
-     * 1.0.0-rc.2 would thus stop the agent instead of restarting it. A root agent must itself see sshd and sudo. */
+    /* With hidepid, /proc hides a process from readers that have fewer capabilities. A root agent keeps the
+     * capability, because it must see sshd and sudo. */
     const uint64_t unused = has_privileged_port || geteuid() == 0 ? 0 : 1ULL << CAP_NET_BIND_SERVICE;
     if (keep_capabilities(~(1ULL << CAP_NET_ADMIN | unused)))
         return lapse_ok();

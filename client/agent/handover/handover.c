@@ -188,7 +188,7 @@ bool handover_is_within_scope(const struct handover_table *table, struct slice s
         for (struct handover_connection connection; handover_connection_next(&program.connections, &connection);)
             if (is_outside_scope(table, &connection.session))
                 return false;
-    return !table->guard.is_scope_reduced && scope_covers(scope, table->guard.scope);
+    return scope_covers(scope, table->guard.scope);
 }
 
 /* Reads and empties the file. Leaves `out` empty unless the file has a table that was written to it. */

@@ -7,18 +7,7 @@ import unittest
 
 import pytest
 
-from tests.support.harness import (
-    FAKETIME,
-    LONG_LEASES,
-    ROOT,
-    AtLevel4,
-    Cluster,
-    ClusterAtLevel4,
-    eventually,
-    grpc,
-    principal,
-    refused,
-)
+from tests.support.harness import FAKETIME, LONG_LEASES, ROOT, Cluster, eventually, principal
 from tests.support.json_conventions import find_violations
 from tests.support.point import Point
 from tests.support.rebooting_cluster import RebootingCluster
@@ -28,10 +17,8 @@ REASON = "--reason", "test"
 
 
 class Commands(unittest.TestCase):
-    cluster_class = Cluster
-
     def setUp(self):
-        self.cluster = self.enterContext(self.cluster_class(nodes=1, settings=LONG_LEASES))
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
         self.point = self.enterContext(Point(self.cluster, "db", lease_ms=60000, ends="SESSIONS", locations=["host1"]))
 
     def lapse(self, *args, code=0, user="operator"):
@@ -158,10 +145,6 @@ class ExitCodes(Commands):
 
 
 class Changes(Commands):
-    """The tests of changes that apply to both feature levels. Only the subclasses run them."""
-
-    __test__ = False
-
     def test_G5_applying_a_policy_again_reports_the_sessions_that_it_has_revoked(self):
         def write_policy(resource):
             rule = {"name": "all", "requesters": ["*"], "resources": [resource]}
@@ -226,7 +209,7 @@ class Changes(Commands):
             self.lapse(*command, code=NOT_ENDED)
             self.lapse(*command, code=code or NOT_ENDED)
             for other in unrelated:
-                self.lapse(*other, code=0 if "roles" in other else self.unrelated_code)
+                self.lapse(*other, code=0 if "roles" in other else NOT_ENDED)
                 self.lapse(*other, "--until", "committed")
             self.lapse("exposures", "resolve", "--point", "edge", *REASON)
             self.lapse(*command, code=code)
@@ -260,7 +243,7 @@ class Changes(Commands):
     @pytest.mark.no_sanitizer
     @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_a_repeated_change_reports_an_exposure_that_has_outlived_its_barrier(self):
-        self.cluster = self.enterContext(self.rebooting_class(nodes=1, settings=LONG_LEASES))
+        self.cluster = self.enterContext(RebootingCluster(nodes=1, settings=LONG_LEASES))
         self.lapse(*self.policy_command("db/*"))
         with Point(self.cluster, "db", lease_ms=60000, ends="SESSIONS", locations=["host1"]) as self.point:
             _, last = self.open_session("db/old"), self.open_session("db/new")
@@ -278,38 +261,6 @@ class Changes(Commands):
         eventually("the grants are removed", lambda: not self.lapse("list", "--state", "revoked"))
         for command in commands:
             self.lapse(*command)
-
-
-class ChangesAtLevel4(Changes):
-    __test__ = True
-    cluster_class, unrelated_code = ClusterAtLevel4, 0
-
-    class rebooting_class(AtLevel4, RebootingCluster):
-        pass
-
-    def test_a_change_opens_no_barrier_until_the_level_is_raised(self):
-        with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "requires feature level 5"):
-            self.cluster.call("operator", "Enforcement", "VerifyRevocations")
-        for n_verifications in 0, 1:
-            self.lapse(*self.roles_command("dev1"))
-            events = self.lapse("audit", "query", "--type", "VERIFICATION_STARTED")
-            self.assertEqual(len(events), n_verifications)
-            self.lapse("cluster", "upgrade")
-
-    def test_a_reason_that_imitates_the_cluster_does_not_fail_an_unrelated_change(self):
-        self.lapse(*self.policy_command("db/*", eligibility="required"))
-        put = "eligibility", "put", "dev1", "--member", principal("dev1"), "--resource", "db/*", "--expires", "+1d"
-        self.lapse(*put, *REASON)
-        grant, _ = self.open_session("db/single"), self.open_session("db/bulk")
-        self.lose_point()
-        for user, selection in ("dev1", [grant.id]), ("operator", ["--resource", "db/bulk"]):
-            self.lapse("revoke", *selection, "--reason", "dev1 is no longer in the office", user=user, code=NOT_ENDED)
-            self.lapse(*put, *REASON)
-
-
-class ChangesAtLevel5(Changes):
-    __test__ = True
-    rebooting_class, unrelated_code = RebootingCluster, NOT_ENDED
 
     def put_command(self, resource):
         flags = "--member", principal("dev1"), "--resource", resource, "--expires", "+1d"

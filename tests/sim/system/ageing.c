@@ -8,7 +8,6 @@
 #include "node/leases/lease_node_internal.h"
 #include "node/limits.h"
 #include "proto/command/exposure.h"
-#include "proto/command/levels.h"
 #include "proto/policy/limits.h"
 #include "store/changes/objects.h"
 #include "store/enforcement/exposure_summary.h"
@@ -37,8 +36,6 @@
 /* Maximum time until a point without a stream is deregistered, an idle point's confirmation is forwarded, or the leader
  * proposes the settled revision. Each takes a minute. */
 #define SETTLE_US (75 * SECOND)
-/* The time for which feature level 4 must be available before it removes ended grants (store/state/availability.h). */
-#define AVAILABILITY_PERIOD_MS (LIMIT_ENDED_RETENTION_MS / 12 + 1)
 
 /* The time constants that are longer than a run without skips, with the weight by which a skip is drawn. A skip lasts
  * one to two times as long as its constant, so it also outlasts all shorter ones. */
@@ -48,7 +45,6 @@ static const struct time_constant {
     int64_t duration_ms;
     uint32_t weight;
 } constants[] = {
-    CONSTANT(AVAILABILITY_PERIOD_MS, 2),
     CONSTANT(LIMIT_POINT_ABSENT_MS, 6),              /* The leader deregisters a point without a stream. */
     CONSTANT(LIMIT_CONNECTION_PAUSE_MS, 2),          /* The nodes close their client connections. */
     CONSTANT(LIMIT_REQUEST_ID_WINDOW_MS, 6),         /* The store forgets request keys. */
@@ -159,14 +155,11 @@ void ageing_run(void *unused)
 {
     if (n_skips == 0)
         (void)thread_spawn(confirm_time, NULL);
-    for (const struct time_constant *constant = constants;;) {
+    for (;;) {
         thread_sleep(sim_between(2 * SECOND, 9 * SECOND));
         if (sim_now_us() >= world.active_until_us)
             return;
-        /* Feature level 4 treats a long skip as an outage, and removes ended grants only one period later. */
-        const bool was_outage = constant->duration_ms > 2 * AVAILABILITY_PERIOD_MS;
-        constant = was_outage && sim_chance(70) ? constants : draw_constant();
-        (void)skip_time(constant);
+        (void)skip_time(draw_constant());
     }
 }
 
@@ -218,21 +211,22 @@ WRAP(void, lease_node_confirm, (struct lease_node * node, struct lease_stream *s
     __real_lease_node_confirm(node, stream, enforced);
 }
 
-/* Finds an instance that registered before `revision` and has not confirmed it. Returns false if there is none. */
+/* Finds an instance that was activated before `revision` and has not confirmed it. Returns false if there is none. */
 static bool find_unconfirmed(const struct store *store, uint64_t revision, struct point *point)
 {
     for (uint32_t i = 0; store_point_at(store, i, point); i++)
-        if (point->revision < revision && *find_confirmation(point->instance) < revision)
+        if (!point->synchronizing && max_u64(point->revision, point->activation_revision) < revision &&
+            *find_confirmation(point->instance) < revision)
             return true;
     return false;
 }
 
-/* From feature level 5, retention must remove no grant whose end a registered instance has not confirmed (E3). */
+/* Retention must remove no grant whose end a registered instance has not confirmed (E3). */
 static void check_removal(const struct store *store, uint32_t slot)
 {
     const uint64_t revision = u48_get(store_record(store, slot)->revision);
     struct point point;
-    if (!feature_is_enabled(WITH_AGEING) || store_level(store) < LEVEL_FIFTH || store_points(store) == 0)
+    if (!feature_is_enabled(WITH_AGEING) || store_points(store) == 0)
         return;
     if (find_unconfirmed(store, revision, &point))
         oracle_report(RETENTION, "a grant is removed before %.*s has confirmed its end at revision %" PRIu64,
@@ -269,8 +263,6 @@ void ageing_check_retention(struct lapse_client *operator)
 {
     static const struct time_constant retention = CONSTANT(LIMIT_ENDED_RETENTION_MS, 0);
     struct point point;
-    if (!history_has_newest_level())
-        return;
     /* The grant is outside the scope of every running point, so they confirm its end only in their pings. */
     struct known_grant *grant =
         workload_request_plain_grant(cluster_connect(BYSTANDER, NULL), BYSTANDER, TRANSIENT_AREA);

@@ -175,12 +175,42 @@ static bool is_series_verified(const struct command_run *command, const struct k
     return false;
 }
 
+static bool may_be_removed(const struct known_grant *grant)
+{
+    return grant->ended_us != FOREVER && exposures_may_have_removed(grant->ended_us);
+}
+
+/* Returns whether the store must assume that it has removed an extension in this series. `grant` may be NULL. */
+static bool may_lack_extension(const struct known_grant *grant)
+{
+    for (uint32_t i = 0; i < world.n_grants && grant != NULL; i++) {
+        const struct known_grant *other = world.grants[i];
+        if (other->original == grant->original && may_be_removed(other) &&
+            (other != other->original || feature_is_enabled(WITH_LEVEL_CHANGES)))
+            return true;
+    }
+    return false;
+}
+
+/* Returns whether the command selects by attributes of a removed relative of the grant, which the store no longer knows
+ * (docs/design/exposures.md#retention). */
+static bool may_select_removed_relative(const struct command_run *command, const struct known_grant *grant)
+{
+    const bool selects_unknown = command->coverage == COVERS_TICKET || command->coverage == COVERS_REVOKED ||
+                                 command->coverage == COVERS_ONE_GRANT;
+    if (grant->task != NULL && may_be_removed(grant->task))
+        return selects_unknown || command->coverage == COVERS_SUBJECT;
+    return selects_unknown && (may_lack_extension(grant) || may_lack_extension(grant->task));
+}
+
 /* Returns whether the command would end some session under this grant. */
 static bool may_end_use(const struct command_run *command, const struct known_grant *grant)
 {
     const struct known_grant *target = command->grant;
     if (grant == NULL)
         return false;
+    if (may_select_removed_relative(command, grant))
+        return true;
     switch (command->coverage) {
     case COVERS_ONE_GRANT: /* The barrier also covers other grants, and may belong to a concurrent command. */
         return strcmp(grant->policy, target->policy) == 0 || grant->person == target->person ||
@@ -239,7 +269,7 @@ static bool ends_use_in_window(const struct command_run *command, const struct e
         const bool is_after = exposure->until_ms != 0 && grant->original->activated_ms > exposure->until_ms;
         if (!is_before && !is_after)
             return true;
-        if (grant->ended_us != FOREVER && exposures_may_have_removed(grant->ended_us)) {
+        if (may_be_removed(grant)) {
             has_removed_before |= is_before;
             has_removed_after |= is_after;
         }

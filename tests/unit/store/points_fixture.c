@@ -77,8 +77,7 @@ void points_settle(struct store *store, uint64_t revision)
 {
     const struct command command = {.type = COMMAND_RECORD_SETTLED_REVISION,
                                     .record_settled_revision.revision = revision};
-    if (store_level(store) >= LEVEL_FIFTH)
-        expect_eq(fixture_must(store, command, T0).n_events, 0);
+    expect_eq(fixture_must(store, command, T0).n_events, 0);
 }
 
 struct command points_end(uint64_t instance, enum point_end how)

@@ -5,20 +5,6 @@
 #include "proto/command/levels.h"
 #include "tests/unit/store/store_fixture.h"
 
-/* Defines a test that runs at the newest feature level, and a copy of it that runs at level 4. */
-#define TestAtBothLevels(suite, name)                                                                                  \
-    static void run_##name(void);                                                                                      \
-    Test(suite, name)                                                                                                  \
-    {                                                                                                                  \
-        run_##name();                                                                                                  \
-    }                                                                                                                  \
-    Test(suite, name##_at_level_4)                                                                                     \
-    {                                                                                                                  \
-        fixture_use_level(LEVEL_FOURTH);                                                                               \
-        run_##name();                                                                                                  \
-    }                                                                                                                  \
-    static void run_##name(void)
-
 /* The scope of most points here; it covers the grants of points_activate(). */
 #define SCOPE "db/*"
 
@@ -55,7 +41,7 @@ void points_activate(struct store *store, uint64_t number);
 uint64_t points_revoke(struct store *store, uint64_t number);
 struct barrier points_barrier(const struct store *store, uint64_t id);
 struct command points_end(uint64_t instance, enum point_end how);
-/* Records that all instances have confirmed `revision`, as the leader would. Does nothing at feature level 4. */
+/* Records that all instances have confirmed `revision`, as the leader would. */
 void points_settle(struct store *store, uint64_t revision);
 /* Returns REPORT_SESSION_START or REPORT_SESSION_END by user:ep. `grant` is 0 for no grant. */
 struct command points_session(enum command_type type, uint64_t id, uint64_t instance, uint64_t grant);

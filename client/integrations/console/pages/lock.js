@@ -10,7 +10,6 @@ import { moment } from './time.js';
 import { Button, Choice, Dialog, Failure, Field, Loading, notify, useAction, useFirst, useStableSlots } from './ui.js';
 
 const HOUR = 3600_000;
-const LEVEL_OF_UNLOCK_REVISION = 5;
 const TIMES = [
   [0, 'Lifted'],
   [HOUR, 'In 1 h'],
@@ -112,8 +111,7 @@ function Lift({ lock, onClose }) {
   const { run, busy, error } = useAction(async () => {
     // With the revision, a delayed request cannot lift a newer lock.
     const { revision } = await call('Locks/List', { page_size: 1 });
-    const { level } = await call('Cluster/Status');
-    await change('Locks/Unlock', { name: lock.name, reason }, level >= LEVEL_OF_UNLOCK_REVISION ? { revision } : {});
+    await change('Locks/Unlock', { name: lock.name, reason }, { revision });
     notify('Lifted');
     onClose();
   });

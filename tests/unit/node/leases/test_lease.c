@@ -1299,15 +1299,3 @@ Test(lease, E3_an_instance_that_has_not_reported_holds_only_the_grants_that_end_
     expect_eq(read_settled(world), ended + 1);
     world_free(world);
 }
-
-Test(lease, E3_the_leader_proposes_no_settled_revision_at_level_4)
-{
-    fixture_use_level(LEVEL_FOURTH);
-    struct world *world = world_new(1, LEASE_BROKEN_NOTHING);
-    (void)world_point(world, 1);
-    (void)complete_grant(world);
-    world_elect(world, 1);
-    world_run(world, 3000);
-    expect_eq(world->proposals, 0);
-    world_free(world);
-}

@@ -372,7 +372,7 @@ Test(store_barriers, a_completed_barrier_is_dropped_after_its_retention)
     store_free(store);
 }
 
-TestAtBothLevels(store_barriers, an_open_barrier_outlives_its_grant)
+Test(store_barriers, an_open_barrier_outlives_its_grant)
 {
     const struct store_options options = {.ended_retention_ms = 1000};
     struct store *store = fixture_store(&options);

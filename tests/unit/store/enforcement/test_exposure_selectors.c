@@ -80,9 +80,8 @@ Test(exposure_selectors, E7_each_selector_matches_only_the_access_that_it_covers
 }
 
 /* Reports the sessions that user:dev1 has opened with its login and the grants of other subjects. */
-static struct store *store_with_presenter(uint32_t level)
+static struct store *store_with_presenter(void)
 {
-    fixture_use_level(level);
     struct store *store = store_with_logins();
     submit_report(store, 1, 2,
                   &(struct unverified_session){.id = fixture_random_id(1),
@@ -92,16 +91,14 @@ static struct store *store_with_presenter(uint32_t level)
     return store;
 }
 
-Test(exposure_selectors, E7_from_level_5_the_exposure_of_a_presenter_matches_only_the_commands_that_cover_it)
+Test(exposure_selectors, E7_the_exposure_of_a_presenter_matches_only_the_commands_that_cover_it)
 {
     for (int kind = 0; kind <= 6; kind++)
-        for (int variant = 0; variant < 4; variant++) {
-            const bool is_dev1 = variant & 1, is_fifth = variant & 2;
+        for (int is_dev1 = 0; is_dev1 < 2; is_dev1++) {
             const bool covers_presenter = is_dev1 && (kind == 3 || kind == 4 || kind == 6);
-            struct store *store = store_with_presenter(is_fifth ? LEVEL_FIFTH : LEVEL_OLDEST);
+            struct store *store = store_with_presenter();
             expect_eq(apply_and_confirm(store, selecting_command(kind, is_dev1)),
-                      covers_presenter || !is_fifth ? OUTCOME_FAILED : OUTCOME_ENFORCED, "selector %d, variant %d",
-                      kind, variant);
+                      covers_presenter ? OUTCOME_FAILED : OUTCOME_ENFORCED, "selector %d, variant %d", kind, is_dev1);
             points_finish(store);
         }
 }
@@ -112,7 +109,7 @@ Test(exposure_selectors, E7_no_attestation_for_a_subject_or_a_resource_resolves_
                                               {.subject = S("user:dev2")},
                                               {.grant = fixture_id(2)},
                                               {.resource = S("db/test/x")}};
-    struct store *store = store_with_presenter(LEVEL_FIFTH);
+    struct store *store = store_with_presenter();
     const uint64_t id = only_exposure(store).id;
     for (size_t i = 0; i < ARRAY_LEN(parts); i++)
         expect_eq(apply_for_code(store, fixture_attest(id, parts[i])), LAPSE_FAILED_PRECONDITION, "selector %zu", i);

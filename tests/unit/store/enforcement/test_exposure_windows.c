@@ -1,17 +1,18 @@
 /* Exposures that describe their grants by a window instead of a list (E3 in docs/design/exposures.md). */
 #include <stdio.h>
 
+#include "base/minmax.h"
 #include "proto/command/receipts.h"
 #include "proto/grant/lock.h"
 #include "proto/model.h"
 #include "store/changes/objects.h"
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
+#include "store/state/internal.h"
 #include "tests/unit/store/tasks_fixture.h"
 #include "tests/unit/unit.h"
 
 #define DAY_MS (24LL * HOUR_MS)
-#define AVAILABILITY_MS (6 * MINUTE_MS) /* One period of store/state/availability.h, with a margin. */
 #define FILLER "spiffe://a/filler"
 
 /* --- Helpers. They apply each command at the store's current time. ------------------------------------------------ */
@@ -33,13 +34,6 @@ static void outlast_retention(struct store *store, int64_t duration_ms)
 {
     advance_by(store, duration_ms);
     advance_by(store, HOUR_MS);
-    advance_by(store, AVAILABILITY_MS);
-}
-
-/* Returns true if the store removes a grant after its retention although an instance has not confirmed its end. */
-static bool removes_unconfirmed(const struct store *store)
-{
-    return store_level(store) == LEVEL_FOURTH;
 }
 
 /* A grant on mcp/work starts a task, and a grant on db/manual needs an approver. All others are automatic. */
@@ -212,7 +206,7 @@ static void report_truncated(struct store *store, uint64_t instance, uint64_t ve
     must_apply(store, fixture_report(instance, report, NULL, 0));
 }
 
-TestAtBothLevels(store_exposure_windows, E3_a_missed_confirmation_concerns_only_the_grants_since_the_last_confirmation)
+Test(store_exposure_windows, E3_a_missed_confirmation_concerns_only_the_grants_since_the_last_confirmation)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -221,8 +215,8 @@ TestAtBothLevels(store_exposure_windows, E3_a_missed_confirmation_concerns_only_
     expect_not(is_enforced_unconfirmed(store, HELPER, confirmed));
     activate(store, 5, HELPER2, "db/orders", MINUTE_MS);
     outlast_retention(store, MINUTE_MS);
-    expect_eq(fixture_state(store, 2) == 0, removes_unconfirmed(store));
-    expect_eq(fixture_state(store, 5) == 0, removes_unconfirmed(store));
+    expect_neq(fixture_state(store, 2), 0);
+    expect_neq(fixture_state(store, 5), 0);
     store = tasks_restored(store);
     expect_not(is_enforced_unconfirmed(store, AGENT, 0));
     expect_not(is_enforced_unconfirmed(store, HELPER2, 0));
@@ -230,7 +224,7 @@ TestAtBothLevels(store_exposure_windows, E3_a_missed_confirmation_concerns_only_
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E3_a_missed_confirmation_concerns_any_presenter_of_a_bearer_token)
+Test(store_exposure_windows, E3_a_missed_confirmation_concerns_any_presenter_of_a_bearer_token)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -245,7 +239,7 @@ TestAtBothLevels(store_exposure_windows, E3_a_missed_confirmation_concerns_any_p
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E6_the_window_of_a_truncated_report_only_grows)
+Test(store_exposure_windows, E6_the_window_of_a_truncated_report_only_grows)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -263,7 +257,7 @@ TestAtBothLevels(store_exposure_windows, E6_the_window_of_a_truncated_report_onl
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E6_the_window_of_a_truncated_report_passes_to_the_next_instance)
+Test(store_exposure_windows, E6_the_window_of_a_truncated_report_passes_to_the_next_instance)
 {
     for (int is_widened = 0; is_widened < 2; is_widened++) {
         uint64_t confirmed;
@@ -289,7 +283,7 @@ TestAtBothLevels(store_exposure_windows, E6_the_window_of_a_truncated_report_pas
     }
 }
 
-TestAtBothLevels(store_exposure_windows, E6_sessions_of_an_earlier_instance_have_no_window_without_its_exposure)
+Test(store_exposure_windows, E6_sessions_of_an_earlier_instance_have_no_window_without_its_exposure)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -316,8 +310,7 @@ static void omit_earlier_session(struct store *store, uint64_t grant, const char
     report_truncated(store, 2, 2, 1);
 }
 
-TestAtBothLevels(store_exposure_windows,
-                 E6_a_truncated_report_keeps_the_presenter_of_a_session_of_an_earlier_instance_exposed)
+Test(store_exposure_windows, E6_a_truncated_report_keeps_the_presenter_of_a_session_of_an_earlier_instance_exposed)
 {
     for (int is_other = 0; is_other < 2; is_other++) {
         uint64_t confirmed;
@@ -328,22 +321,21 @@ TestAtBothLevels(store_exposure_windows,
     }
 }
 
-TestAtBothLevels(store_exposure_windows, E6_a_leftover_of_an_old_grant_stays_exposed_across_a_truncated_report)
+Test(store_exposure_windows, E6_a_leftover_of_an_old_grant_stays_exposed_across_a_truncated_report)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
     advance_by(store, 50 * MINUTE_MS);
     omit_earlier_session(store, 2, AGENT, AGENT);
     points_settle(store, store_revision(store));
-    for (int i = 0; i < 4; i++)
-        advance_by(store, AVAILABILITY_MS);
+    advance_by(store, 24 * MINUTE_MS);
     expect_eq(fixture_state(store, 2), 0);
     must_apply(store, points_end(2, POINT_END_LEASE_EXPIRED));
     expect_not(is_enforced(store, offboard_command(AGENT)));
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E6_a_scan_is_incomplete_once_an_old_grant_of_an_inherited_window_is_removed)
+Test(store_exposure_windows, E6_a_scan_is_incomplete_once_an_old_grant_of_an_inherited_window_is_removed)
 {
     uint64_t confirmed;
     struct store *store = store_with_expired_grants(&confirmed);
@@ -351,14 +343,13 @@ TestAtBothLevels(store_exposure_windows, E6_a_scan_is_incomplete_once_an_old_gra
     advance_by(store, 50 * MINUTE_MS);
     report_truncated(store, 1, 2, confirmed);
     must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
-    for (int i = 0; i < 4; i++)
-        advance_by(store, AVAILABILITY_MS);
+    advance_by(store, 24 * MINUTE_MS);
     expect_eq(fixture_state(store, 2), 0);
     expect(list_for(store, AGENT).last.grants_dropped);
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E6_repeated_lease_expiries_lose_no_grant_of_a_truncated_report)
+Test(store_exposure_windows, E6_repeated_lease_expiries_lose_no_grant_of_a_truncated_report)
 {
     for (int is_widened = 0; is_widened < 2; is_widened++) {
         uint64_t confirmed, instance = 1;
@@ -371,7 +362,7 @@ TestAtBothLevels(store_exposure_windows, E6_repeated_lease_expiries_lose_no_gran
             add_instance(store, instance + 1);
             report_truncated(store, instance + 1, 2, 1);
             points_settle(store, store_revision(store));
-            advance_by(store, AVAILABILITY_MS);
+            advance_by(store, 6 * MINUTE_MS);
         }
         must_apply(store, points_end(instance, POINT_END_LEASE_EXPIRED));
         expect(list_for(store, AGENT).last.grants_dropped, "a list or a scan would miss the removed grant");
@@ -467,37 +458,213 @@ Test(store_exposure_windows, G5_a_task_outlasts_its_retention_until_the_ends_of_
     }
 }
 
-Test(store_exposure_windows, G5_a_grant_that_level_4_has_removed_stays_exposed_after_the_level_is_raised)
+/* --- Removed relatives -------------------------------------------------------------------------------------------- */
+
+/* Returns AGENT's request to extend the grant `previous` by `duration_ms`, with a ticket of its own. */
+static struct command extension_command(uint64_t number, uint64_t previous, const char *ticket, int64_t duration_ms)
 {
-    enum { UNCONFIRMED, PENDING, RECENT, CASES };
-    for (int i = UNCONFIRMED; i < CASES; i++) {
-        fixture_use_level(LEVEL_FOURTH);
-        struct store *store = new_store();
-        struct command point = fixture_register("pod", 1, "web/*");
-        point.register_point.ends = TERMINATION_WHILE_RUNNING;
-        point.register_point.feature_level = LEVEL_FIFTH;
-        must_apply(store, point);
-        activate(store, 1, AGENT, "web/shop", DAY_MS);
-        const uint64_t id = must_apply(store, offboard_command(AGENT));
-        if (i != PENDING)
-            must_apply(store, fixture_receipt(id, 1, RECEIPT_FAILED, T0));
-        if (i != RECENT)
-            outlast_retention(store, 0);
-        must_apply(store, fixture_raise_level(LEVEL_FIFTH));
-        store = tasks_restored(store);
-        outlast_retention(store, 0);
-        expect_eq(fixture_state(store, 1), i == RECENT ? GRANT_REVOKED : 0);
+    return (struct command){.type = COMMAND_REQUEST,
+                            .principal = S(AGENT),
+                            .request = {.grant = fixture_id(number),
+                                        .terms = {.extends = fixture_id(previous),
+                                                  .justification = S("unfinished"),
+                                                  .ticket = S(ticket),
+                                                  .duration_ms = duration_ms}}};
+}
+
+static struct command revoke_command(uint64_t number)
+{
+    return fixture_about(COMMAND_REVOKE, number, "user:ops");
+}
+
+/* Lets the store remove all grants that end within `duration_ms`, unless an exposure names them. */
+static void remove_ended(struct store *store, int64_t duration_ms)
+{
+    advance_by(store, duration_ms);
+    points_settle(store, store_revision(store));
+    advance_by(store, HOUR_MS);
+}
+
+/* Returns a store at `level` with instance 1, which supports the newest level. */
+static struct store *store_at_level(uint32_t level)
+{
+    fixture_use_level(level);
+    struct store *store = new_store();
+    struct command point = fixture_register("pod", 1, "db/*");
+    point.register_point.ends = TERMINATION_WHILE_RUNNING;
+    point.register_point.feature_level = level_newest();
+    must_apply(store, point);
+    return store;
+}
+
+/* Raises the level if necessary, and returns the store that the snapshot yields. */
+static struct store *raise_and_restore(struct store *store)
+{
+    if (store_level(store) < LEVEL_SIXTH)
+        must_apply(store, fixture_raise_level(LEVEL_SIXTH));
+    return tasks_restored(store);
+}
+
+/* Reports HELPER's session under a grant that the store does not have. */
+static void report_removed_grant(struct store *store, uint64_t number)
+{
+    struct unverified_session session = fixture_unverified(9, number);
+    session.subject = S(HELPER);
+    session.resource = S("db/orders");
+    expect_eq(fixture_state(store, number), 0);
+    must_apply(store, fixture_report(1, (struct exposure_report){2, store_revision(store)}, &session, 1));
+}
+
+Test(store_exposure_windows, G5_a_revocation_fails_while_a_removed_derived_grant_has_a_session)
+{
+    for (uint32_t level = LEVEL_FIFTH; level <= LEVEL_SIXTH; level++) {
+        struct store *store = store_at_level(level);
+        activate(store, 1, AGENT, "db/orders", DAY_MS);
+        activate(store, 2, AGENT, "db/orders", DAY_MS);
+        activate(store, 3, UNRELATED, "db/orders", DAY_MS);
+        struct command child = task_request(4, AGENT, HELPER, "db/orders");
+        child.request.terms.parent = fixture_id(1);
+        must_apply(store, child);
+        child.request.grant = fixture_id(5);
+        child.request.terms.parent = fixture_id(2);
+        must_apply(store, child);
+        remove_ended(store, MINUTE_MS);
+        report_removed_grant(store, 4);
+        expect_eq(is_enforced(store, revoke_command(2)), level == LEVEL_FIFTH, "the rules of level 5 must not change");
+        store = raise_and_restore(store);
+        activate(store, 6, UNRELATED, "db/orders", DAY_MS);
+        expect_not(is_enforced(store, revoke_command(1)), "level %u", level);
+        expect_eq(is_enforced(store, revoke_command(3)), level == LEVEL_SIXTH, "only an older grant lacks its marks");
+        expect(is_enforced(store, revoke_command(6)));
+        points_finish(store);
+    }
+}
+
+Test(store_exposure_windows, G5_a_revocation_fails_while_a_child_of_a_removed_extension_has_a_session)
+{
+    struct store *store = store_at_level(LEVEL_SIXTH);
+    activate(store, 1, AGENT, "db/orders", DAY_MS);
+    must_apply(store, extension_command(2, 1, "T-2", HOUR_MS));
+    struct command child = task_request(3, AGENT, HELPER, "db/orders");
+    child.request.terms.parent = fixture_id(2);
+    must_apply(store, child);
+    expect(is_enforced(store, revocation_by((struct store_filter){.ticket = S("T-2")})));
+    remove_ended(store, 0);
+    store = tasks_restored(store);
+    expect_eq(fixture_state(store, 2), 0);
+    report_removed_grant(store, 3);
+    expect_not(is_enforced(store, revoke_command(1)));
+    points_finish(store);
+}
+
+/* The exposure lists only the first grant, and stands for the sessions that have moved to its extension (P10). */
+Test(store_exposure_windows, G5_a_command_that_covers_a_removed_extension_matches_the_exposure_of_its_predecessor)
+{
+    enum { NOT_EXTENDED, EXTENDED, EXTENDED_AT_LEVEL_5, CASES };
+    const struct command covering[] = {
+        revocation_by((struct store_filter){.ticket = S("T-2")}),
+        {.type = COMMAND_VERIFY_REVOCATIONS, .principal = S("user:ops")},
+    };
+    const struct command unrelated[] = {
+        revocation_by((struct store_filter){.ticket = S("T-2"), .subject = S(UNRELATED)}),
+        {.type = COMMAND_VERIFY_REVOCATIONS, .principal = S("user:ops"), .verify_revocations.requester = S(UNRELATED)},
+    };
+    for (int i = NOT_EXTENDED; i < CASES; i++) {
+        struct store *store = store_at_level(i == EXTENDED_AT_LEVEL_5 ? LEVEL_FIFTH : LEVEL_SIXTH);
+        activate(store, 1, AGENT, "db/orders", MINUTE_MS);
         must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
-        expect_not(is_enforced(store, offboard_command(AGENT)), "case %d", i);
-        expect_eq(is_enforced(store, offboard_command(HELPER)), i == RECENT, "case %d", i);
+        if (i != NOT_EXTENDED)
+            must_apply(store, extension_command(2, 1, "T-2", HOUR_MS));
+        expect_eq(is_enforced(store, covering[0]), i == NOT_EXTENDED);
+        remove_ended(store, MINUTE_MS);
+        store = raise_and_restore(store);
+        expect(fixture_state(store, 1) == GRANT_EXPIRED && fixture_state(store, 2) == 0);
+        for (size_t k = 0; k < ARRAY_LEN(covering); k++) {
+            expect_eq(is_enforced(store, covering[k]), i == NOT_EXTENDED, "case %d, command %zu", i, k);
+            expect(is_enforced(store, unrelated[k]), "case %d, command %zu", i, k);
+        }
+        points_finish(store);
+    }
+}
+
+Test(store_exposure_windows, G5_a_barrier_whose_extension_is_removed_at_the_capacity_limit_still_covers_the_series)
+{
+    struct store *store = store_at_level(LEVEL_SIXTH);
+    activate(store, 1, AGENT, "db/orders", MINUTE_MS);
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    must_apply(store, extension_command(2, 1, "T-2", HOUR_MS));
+    activate(store, 3, UNRELATED, "db/other", DAY_MS);
+    add_instance(store, 2);
+    advance_by(store, MINUTE_MS);
+    const uint64_t covering = must_apply(store, revoke_command(2)), unrelated = must_apply(store, revoke_command(3));
+    store->ended_max = 1;
+    activate(store, 4, UNRELATED, "web/shop", MINUTE_MS);
+    advance_by(store, MINUTE_MS);
+    expect(fixture_state(store, 2) == 0 && fixture_state(store, 3) == 0);
+    confirm_barriers(store);
+    expect_eq(points_barrier(store, covering).outcome, OUTCOME_NOT_ENDED);
+    expect_eq(points_barrier(store, unrelated).outcome, OUTCOME_ENFORCED);
+    const struct command attestation =
+        fixture_attest(list_for(store, AGENT).last.id, (struct exposure_selector){.grant = fixture_id(99)});
+    expect_neq(fixture_apply(store, attestation, T0).error.code, LAPSE_OK, "an unknown ID selects no listed grant");
+    store_free(store);
+}
+
+Test(store_exposure_windows, G5_revoking_the_last_extension_of_a_series_with_a_gap_waits_for_its_whole_task)
+{
+    struct store *store = store_at_level(LEVEL_SIXTH);
+    add_point(store, 2, "mcp/*", TERMINATION_WHILE_RUNNING);
+    activate(store, 1, AGENT, "mcp/work", MINUTE_MS);
+    must_apply(store, points_end(2, POINT_END_LEASE_EXPIRED)); /* Its exposure keeps the first grant. */
+    must_apply(store, extension_command(2, 1, "T-2", MINUTE_MS));
+    must_apply(store, extension_command(3, 2, "T-3", 2 * HOUR_MS));
+    activate(store, 4, AGENT, "db/orders", 2 * HOUR_MS);
+    remove_ended(store, 2 * MINUTE_MS);
+    expect(fixture_state(store, 1) == GRANT_EXPIRED && fixture_state(store, 2) == 0);
+    const uint64_t id = must_apply(store, revocation_by((struct store_filter){.resource = S("mcp/work")}));
+    advance_by(store, 0);
+    expect_eq(fixture_state(store, 4), GRANT_REVOKED);
+    expect_eq(points_barrier(store, id).points, 1, "the barrier must wait for the point of the task's other grant");
+    points_finish(store);
+}
+
+Test(store_exposure_windows, G5_a_repeated_revocation_covers_a_task_whose_first_grant_is_removed)
+{
+    struct store *store = store_at_level(LEVEL_SIXTH);
+    activate(store, 1, AGENT, "mcp/work", MINUTE_MS);
+    must_apply(store, extension_command(2, 1, "T-2", 2 * HOUR_MS));
+    activate(store, 3, AGENT, "db/orders", 2 * HOUR_MS);
+    remove_ended(store, MINUTE_MS);
+    expect_eq(fixture_state(store, 1), 0);
+    must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
+    for (int run = 0; run < 2; run++)
+        expect_not(is_enforced(store, revocation_by((struct store_filter){.ticket = S("T-2")})), "run %d", run);
+    expect(is_enforced(store, revocation_by((struct store_filter){.subject = S(UNRELATED)})));
+    expect(is_enforced(store, offboard_command(UNRELATED)));
+    points_finish(store);
+}
+
+Test(store_exposure_windows, the_extension_of_a_revoked_grant_is_not_approved_after_the_removal_of_that_grant)
+{
+    for (uint32_t level = LEVEL_FIFTH; level <= LEVEL_SIXTH; level++) {
+        struct store *store = store_at_level(level);
+        struct command first = task_request(1, AGENT, NULL, "db/manual");
+        first.request.terms.ticket = S("T-1");
+        must_apply(store, first);
+        must_apply(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"));
+        must_apply(store, extension_command(2, 1, "T-2", 3 * HOUR_MS));
+        expect(is_enforced(store, revocation_by((struct store_filter){.ticket = S("T-1")})));
+        remove_ended(store, 0);
+        expect(fixture_state(store, 1) == 0 && fixture_state(store, 2) == GRANT_PENDING);
+        expect_eq(fixture_apply(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0).error.code,
+                  level == LEVEL_FIFTH ? LAPSE_OK : LAPSE_FAILED_PRECONDITION);
         points_finish(store);
     }
 }
 
 /* --- A large scope ------------------------------------------------------------------------------------------------ */
 
-TestAtBothLevels(store_exposure_windows,
-                 E3_a_lost_fleet_affects_only_the_users_of_100000_grants_also_after_their_removal)
+Test(store_exposure_windows, E3_a_lost_fleet_affects_only_the_users_of_100000_grants_also_after_their_removal)
 {
     enum { GRANTS = 100000, FLEET = 1000, SAMPLES = 50 };
     struct store *store = new_store();
@@ -530,7 +697,7 @@ TestAtBothLevels(store_exposure_windows,
     store_free(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E3_a_window_excludes_confirmed_ends_and_its_summary_is_removed_with_it)
+Test(store_exposure_windows, E3_a_window_excludes_confirmed_ends_and_its_summary_is_removed_with_it)
 {
     struct store *store = new_store();
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
@@ -555,21 +722,21 @@ TestAtBothLevels(store_exposure_windows, E3_a_window_excludes_confirmed_ends_and
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E3_an_instance_that_has_not_confirmed_for_long_keeps_its_revoked_grant_exposed)
+Test(store_exposure_windows, E3_an_instance_that_has_not_confirmed_for_long_keeps_its_revoked_grant_exposed)
 {
     struct store *store = new_store();
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
     activate(store, 1, AGENT, "web/shop", DAY_MS);
     must_apply(store, fixture_receipt(must_apply(store, offboard_command(AGENT)), 1, RECEIPT_FAILED, T0));
     outlast_retention(store, 0);
-    expect_eq(fixture_state(store, 1) == 0, removes_unconfirmed(store));
+    expect_neq(fixture_state(store, 1), 0);
     must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect_not(is_enforced(store, offboard_command(AGENT)));
-    expect_eq(is_enforced(store, offboard_command(HELPER)), !removes_unconfirmed(store));
+    expect(is_enforced(store, offboard_command(HELPER)));
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E3_a_revocation_that_is_pending_during_a_long_outage_does_not_succeed)
+Test(store_exposure_windows, E3_a_revocation_that_is_pending_during_a_long_outage_does_not_succeed)
 {
     struct store *store = new_store();
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
@@ -578,7 +745,7 @@ TestAtBothLevels(store_exposure_windows, E3_a_revocation_that_is_pending_during_
     activate(store, 2, HELPER, "db/orders", DAY_MS);
     const uint64_t id = must_apply(store, offboard_command(AGENT));
     outlast_retention(store, 0);
-    expect_eq(fixture_state(store, 1) == 0, removes_unconfirmed(store));
+    expect_neq(fixture_state(store, 1), 0);
     must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
     expect(points_barrier(store, id).done);
     expect_eq(points_barrier(store, id).outcome, OUTCOME_NOT_ENDED);
@@ -586,7 +753,7 @@ TestAtBothLevels(store_exposure_windows, E3_a_revocation_that_is_pending_during_
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E3_a_grant_that_expires_unconfirmed_before_a_long_outage_is_exposed)
+Test(store_exposure_windows, E3_a_grant_that_expires_unconfirmed_before_a_long_outage_is_exposed)
 {
     for (int n_outages = 1; n_outages <= 2; n_outages++) {
         struct store *store = new_store();
@@ -602,7 +769,7 @@ TestAtBothLevels(store_exposure_windows, E3_a_grant_that_expires_unconfirmed_bef
         advance_by(store, LIMIT_LEASE_MS_MAX + LIMIT_GRACE_MS_MAX);
         must_apply(store, points_end(1, POINT_END_LEASE_EXPIRED));
         points_settle(store, store_revision(store));
-        advance_by(store, AVAILABILITY_MS);
+        advance_by(store, 6 * MINUTE_MS);
         expect_eq(fixture_state(store, 2), 0);
         expect(list_for(store, AGENT).n == 1 && list_for(store, HELPER).n == 0);
         points_finish(store);
@@ -670,7 +837,7 @@ static void convert_to_old_fingerprints(struct store *store)
 }
 
 /* The summary has the same hash for the resources within db/17 and for the subtree db/27. */
-TestAtBothLevels(store_exposure_windows, E3_the_summary_separates_similar_resources_and_reads_its_older_entries)
+Test(store_exposure_windows, E3_the_summary_separates_similar_resources_and_reads_its_older_entries)
 {
     for (int is_old = 0; is_old < 2; is_old++) {
         struct store *store = new_store();
@@ -689,7 +856,7 @@ TestAtBothLevels(store_exposure_windows, E3_the_summary_separates_similar_resour
     }
 }
 
-TestAtBothLevels(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_no_grant)
+Test(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_no_grant)
 {
     struct store *store = new_store();
     add_point(store, 1, "web/*", TERMINATION_WHILE_RUNNING);
@@ -713,7 +880,7 @@ TestAtBothLevels(store_exposure_windows, E6_a_full_bucket_of_the_summary_loses_n
     store_free(store);
 }
 
-TestAtBothLevels(store_exposure_windows, E6_a_subject_with_too_many_grants_is_compared_from_the_scope)
+Test(store_exposure_windows, E6_a_subject_with_too_many_grants_is_compared_from_the_scope)
 {
     for (int is_in_scope = 0; is_in_scope <= 1; is_in_scope++) {
         struct store *store = new_store();
@@ -749,25 +916,28 @@ enum probe {
     PROBES
 };
 
-/* Two stores get the same commands. The exposures of `listed` list their grants, and keep them in the store. Those of
- * `windowed` have too many grants for a list. */
+/* Three stores get the same commands. The exposures of LISTED list their grants, and keep them in the store. Those of
+ * WINDOWED have too many grants for a list. COMPLETE has lists and removes no grants, so it shows which matches of
+ * LISTED rest only on an assumption about a removed grant. */
+enum twin { COMPLETE, LISTED, WINDOWED, TWINS };
+
 struct twins {
-    struct store *listed, *windowed;
+    struct store *stores[TWINS];
     struct fixture_random random;
     uint64_t n_grants;
-    uint64_t revisions[2]; /* The results of the last command. They differ, because exposures have events. */
+    uint64_t revisions[TWINS]; /* The results of the last command. They differ, because exposures have events. */
     struct {
-        uint64_t ids[2];
+        uint64_t ids[TWINS];
         enum probe probe;
     } barriers[256];
     uint32_t n_barriers;
-    /* The stores have decided a request differently, because a policy considers the ended grants that a list keeps. */
+    /* The stores have decided a request differently, because a policy considers the stored ended grants. */
     bool has_diverged;
 };
 
-/* How often each probe had which result in the listed store, and how often the window matched without need. */
+/* How often each probe had which result in the stores with lists, and how often a store matched without need. */
 struct tally {
-    uint32_t exposed[PROBES], enforced, false_alarms;
+    uint32_t exposed[PROBES], enforced, false_alarms[TWINS];
     uint32_t summarized; /* How many of `exposed` occurred after grants had been removed. */
 };
 
@@ -798,12 +968,12 @@ static const char *pick_name(struct twins *twins)
     return by_chance(twins, 50) ? PICK(twins, people) : PICK(twins, workloads);
 }
 
-/* Returns true if the command has changed both stores. */
-static bool apply_to_both(struct twins *twins, struct command command)
+/* Returns true if the command has changed all stores. */
+static bool apply_to_all(struct twins *twins, struct command command)
 {
-    struct store *const stores[] = {twins->listed, twins->windowed};
+    struct store *const *stores = twins->stores;
     bool has_changed = true;
-    for (size_t i = 0; i < ARRAY_LEN(stores); i++) {
+    for (size_t i = 0; i < TWINS; i++) {
         const uint64_t before = store_revision(stores[i]);
         const struct store_outcome outcome = fixture_apply(stores[i], command, T0);
         twins->revisions[i] = outcome.revision;
@@ -817,7 +987,8 @@ static void request_grant(struct twins *twins)
 {
     static const int64_t durations_ms[] = {MINUTE_MS, 30 * MINUTE_MS, 3 * HOUR_MS};
     struct grant other;
-    const bool has_other = twins->n_grants > 0 && store_get(twins->windowed, fixture_id(pick_grant(twins)), &other);
+    const bool has_other =
+        twins->n_grants > 0 && store_get(twins->stores[WINDOWED], fixture_id(pick_grant(twins)), &other);
     char name[LIMIT_PRINCIPAL + 1], resource[LIMIT_RESOURCE + 1];
     const char *requester = pick_name(twins), *subject = by_chance(twins, 50) ? NULL : PICK(twins, workloads);
     struct command command = task_request(++twins->n_grants, requester, subject, PICK(twins, resources));
@@ -842,11 +1013,12 @@ static void request_grant(struct twins *twins)
         terms->labels[terms->n_labels++] = (struct grant_label){S("k"), S(PICK(twins, values))};
     terms->ticket = S(by_chance(twins, 40) ? PICK(twins, values) : "");
     terms->duration_ms = PICK(twins, durations_ms);
-    const bool is_accepted = apply_to_both(twins, command);
-    twins->has_diverged =
-        fixture_state(twins->listed, twins->n_grants) != fixture_state(twins->windowed, twins->n_grants);
+    const bool is_accepted = apply_to_all(twins, command);
+    for (size_t i = LISTED; i < TWINS; i++)
+        twins->has_diverged |=
+            fixture_state(twins->stores[i], twins->n_grants) != fixture_state(twins->stores[COMPLETE], twins->n_grants);
     if (is_accepted && by_chance(twins, 80))
-        (void)apply_to_both(twins, fixture_about(COMMAND_APPROVE, twins->n_grants, PICK(twins, approvers)));
+        (void)apply_to_all(twins, fixture_about(COMMAND_APPROVE, twins->n_grants, PICK(twins, approvers)));
 }
 
 static struct command make_probe(struct twins *twins, enum probe probe)
@@ -904,39 +1076,44 @@ static struct command make_probe(struct twins *twins, enum probe probe)
 
 static void compare_barrier(const struct twins *twins, uint32_t i, struct tally *tally, uint64_t seed)
 {
-    struct barrier listed, windowed;
+    struct barrier barriers[TWINS];
     const enum probe probe = twins->barriers[i].probe;
-    if (!store_barrier_get(twins->listed, twins->barriers[i].ids[0], &listed) ||
-        !store_barrier_get(twins->windowed, twins->barriers[i].ids[1], &windowed))
-        return;
-    expect(windowed.exposures >= listed.exposures && windowed.outcome >= listed.outcome,
-           "seed %d: the windows miss access that barrier %d (probe %d) covers", (int)seed, (int)listed.id, probe);
+    for (int twin = COMPLETE; twin < TWINS; twin++)
+        if (!store_barrier_get(twins->stores[twin], twins->barriers[i].ids[twin], &barriers[twin]))
+            return;
+    const uint64_t exposures = min_u64(barriers[COMPLETE].exposures, barriers[LISTED].exposures);
+    expect(barriers[WINDOWED].exposures >= exposures &&
+               barriers[WINDOWED].outcome >= min_u64(barriers[COMPLETE].outcome, barriers[LISTED].outcome),
+           "seed %d: the windows miss access that barrier %d (probe %d) covers", (int)seed, (int)barriers[LISTED].id,
+           probe);
     if (tally == NULL)
         return;
-    tally->exposed[probe] += listed.exposures > 0;
-    tally->summarized += listed.exposures > 0 && count_objects(twins->windowed, OBJECT_EXPOSURE_SUMMARY) > 0;
-    tally->enforced += listed.exposures == 0;
-    tally->false_alarms += listed.exposures == 0 && windowed.exposures > 0;
+    tally->exposed[probe] += exposures > 0;
+    tally->summarized += exposures > 0 && count_objects(twins->stores[WINDOWED], OBJECT_EXPOSURE_SUMMARY) > 0;
+    tally->enforced += exposures == 0;
+    for (int twin = LISTED; twin < TWINS; twin++)
+        tally->false_alarms[twin] += exposures == 0 && barriers[twin].exposures > 0;
 }
 
 static void run_twins(uint64_t seed, struct tally *tally)
 {
     static const char *const scopes[] = {"db/* fill/*", "db/c/d fill/* mcp/*", "db/a db/manual fill/*"};
-    struct twins twins = {new_store(), new_store(), {seed}};
-    add_fillers(twins.listed, "none/x", 7 * DAY_MS);
-    add_fillers(twins.windowed, "fill/x", 7 * DAY_MS);
+    struct twins twins = {{new_store(), new_store(), new_store()}, {seed}};
+    struct store **stores = twins.stores;
+    stores[COMPLETE]->retention_ms = 7 * DAY_MS;
+    for (size_t i = 0; i < TWINS; i++)
+        add_fillers(stores[i], i == WINDOWED ? "fill/x" : "none/x", 7 * DAY_MS);
     for (uint8_t i = 0; i < ARRAY_LEN(people); i++)
-        (void)apply_to_both(&twins, log_in(people[i], 1 + i, NULL));
+        (void)apply_to_all(&twins, log_in(people[i], 1 + i, NULL));
     const struct account link = {.issuer = S(CERTIFICATE_ISSUER), .id = S("user:req7"), .person = S(people[0])};
-    expect(apply_to_both(&twins, put_account("user:ops", &link)));
-    struct store *const *stores[] = {&twins.listed, &twins.windowed};
+    expect(apply_to_all(&twins, put_account("user:ops", &link)));
     for (uint64_t instance = 1; instance <= ARRAY_LEN(scopes); instance++) {
-        struct command ends[2] = {points_end(instance, POINT_END_LEASE_EXPIRED)};
-        ends[1] = ends[0];
+        struct command ends[TWINS] = {points_end(instance, POINT_END_LEASE_EXPIRED)};
+        ends[LISTED] = ends[WINDOWED] = ends[COMPLETE];
         for (uint32_t step = 0; step < 40 && !twins.has_diverged; step++) {
             const int64_t pause_ms = step > 20 && by_chance(&twins, 15) ? HOUR_MS : step % 10 == 4 ? MINUTE_MS : 1;
-            for (size_t i = 0; i < ARRAY_LEN(stores); i++) {
-                struct store *store = *stores[i];
+            for (size_t i = 0; i < TWINS; i++) {
+                struct store *store = stores[i];
                 if (step == 0)
                     add_point(store, instance, scopes[(seed + instance) % ARRAY_LEN(scopes)],
                               TERMINATION_WHILE_RUNNING);
@@ -954,17 +1131,19 @@ static void run_twins(uint64_t seed, struct tally *tally)
                 continue;
             }
             const enum probe probe = (enum probe)fixture_pick(&twins.random, PROBES);
-            if (!apply_to_both(&twins, make_probe(&twins, probe)))
+            if (!apply_to_all(&twins, make_probe(&twins, probe)))
                 continue;
             twins.barriers[twins.n_barriers].probe = probe;
             memcpy(twins.barriers[twins.n_barriers].ids, twins.revisions, sizeof twins.revisions);
             compare_barrier(&twins, twins.n_barriers++, tally, seed);
         }
         if (by_chance(&twins, 30))
-            twins.windowed = tasks_restored(twins.windowed);
+            for (size_t i = LISTED; i < TWINS; i++)
+                stores[i] = tasks_restored(stores[i]);
     }
-    store_free(twins.listed);
-    points_finish(twins.windowed);
+    store_free(stores[COMPLETE]);
+    points_finish(stores[LISTED]);
+    points_finish(stores[WINDOWED]);
 }
 
 Test(store_exposure_windows, E7_a_window_matches_every_command_that_a_list_of_its_grants_would_match)
@@ -977,13 +1156,14 @@ Test(store_exposure_windows, E7_a_window_matches_every_command_that_a_list_of_it
         expect_gt(tally.exposed[probe], 0, "probe %d never matched", probe);
     expect_gt(tally.summarized, tally.enforced / 10);
     /* The few names appear in many roles, and the summary compares one attribute, so false alarms are frequent here. */
-    expect_lt(tally.false_alarms, tally.enforced / 8, "%u of %u", tally.false_alarms, tally.enforced);
+    expect_lt(tally.false_alarms[WINDOWED], tally.enforced / 8, "%u of %u", tally.false_alarms[WINDOWED],
+              tally.enforced);
+    expect_lt(tally.false_alarms[LISTED], tally.enforced / 100, "%u of %u", tally.false_alarms[LISTED], tally.enforced);
 }
 
 /* --- Points that name their sessions ------------------------------------------------------------------------------ */
 
-TestAtBothLevels(store_exposure_windows,
-                 E3_the_grants_that_a_deregistering_point_reports_are_trusted_unless_it_is_locked)
+Test(store_exposure_windows, E3_the_grants_that_a_deregistering_point_reports_are_trusted_unless_it_is_locked)
 {
     enum { LEFT, LEASE_EXPIRED, LOCKED, UNKNOWN_GRANT, CASES };
     for (int i = LEFT; i < CASES; i++) {

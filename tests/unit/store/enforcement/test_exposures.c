@@ -154,7 +154,7 @@ Test(store_exposures, an_invalid_report_is_rejected_and_a_point_cannot_obstruct_
 
 /* --- Absence (E3) ------------------------------------------------------------------------------------------------- */
 
-TestAtBothLevels(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue)
+Test(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue)
 {
     static const struct {
         enum termination_mode ends;
@@ -186,7 +186,7 @@ TestAtBothLevels(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_
     }
 }
 
-TestAtBothLevels(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_have_used)
+Test(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_have_used)
 {
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     points_activate(store, 3);
@@ -210,7 +210,7 @@ TestAtBothLevels(store_exposures, E3_absence_lists_only_the_grants_that_the_inst
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposures, E3_a_widened_exposure_matches_its_scope_except_for_later_access)
+Test(store_exposures, E3_a_widened_exposure_matches_its_scope_except_for_later_access)
 {
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     for (uint64_t i = 0; i < LIMIT_EXPOSURE_GRANTS; i++)
@@ -226,7 +226,7 @@ TestAtBothLevels(store_exposures, E3_a_widened_exposure_matches_its_scope_except
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposures, E3_a_widened_exposure_shows_when_its_grants_may_have_been_dropped)
+Test(store_exposures, E3_a_widened_exposure_shows_when_its_grants_may_have_been_dropped)
 {
     enum { RETENTION, LIMIT, CASES };
     for (int i = RETENTION; i < CASES; i++) {
@@ -520,7 +520,7 @@ static void report_hundred(struct store *store, uint64_t instance, uint64_t vers
     must_apply(store, fixture_report(instance, report, sessions, ARRAY_LEN(sessions)));
 }
 
-TestAtBothLevels(store_exposures, E6_a_complete_report_resolves_any_number_of_own_sessions_and_none_of_another_instance)
+Test(store_exposures, E6_a_complete_report_resolves_any_number_of_own_sessions_and_none_of_another_instance)
 {
     struct store *store = store_with_two_points();
     uint64_t version = 2;
@@ -541,7 +541,7 @@ TestAtBothLevels(store_exposures, E6_a_complete_report_resolves_any_number_of_ow
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposures, E6_a_complete_report_lists_its_sessions_once_it_has_freed_the_capacity)
+Test(store_exposures, E6_a_complete_report_lists_its_sessions_once_it_has_freed_the_capacity)
 {
     struct store *store = store_with_two_points();
     uint64_t version = 2;
@@ -553,8 +553,7 @@ TestAtBothLevels(store_exposures, E6_a_complete_report_lists_its_sessions_once_i
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposures,
-                 E6_sessions_beyond_the_principal_limit_stay_exposed_until_their_instance_verifies_them)
+Test(store_exposures, E6_sessions_beyond_the_principal_limit_stay_exposed_until_their_instance_verifies_them)
 {
     const struct exposure_selector second = {.point = S("edge-2")};
     struct store *store = store_with_two_points();
@@ -568,7 +567,7 @@ TestAtBothLevels(store_exposures,
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
+Test(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
 {
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
     abandon_sessions(store, "user:ep", 1, LIMIT_EXPOSURES_PER_PRINCIPAL + 1);
@@ -580,7 +579,7 @@ TestAtBothLevels(store_exposures, E6_a_report_replaces_the_merged_exposure_only_
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_scope_of_its_principal)
+Test(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_scope_of_its_principal)
 {
     char scope[32];
     struct store *store = new_store(TERMINATION_WHILE_RUNNING);
@@ -609,7 +608,7 @@ TestAtBothLevels(store_exposures, E6_a_merged_exposure_blocks_commands_only_with
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals)
+Test(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals)
 {
     const uint32_t n_full = LIMIT_EXPOSURES / LIMIT_EXPOSURES_PER_PRINCIPAL;
     char name[32];
@@ -634,11 +633,10 @@ TestAtBothLevels(store_exposures, E6_the_table_is_bounded_for_any_number_of_prin
 
 /* Lets `n_agents` agents deregister with `n_sessions` reported sessions each, and then lets their successors report.
  * Returns the number of exposures that remain. */
-static uint32_t restart_fleet(uint32_t level, uint32_t n_agents, uint32_t n_sessions)
+static uint32_t restart_fleet(uint32_t n_agents, uint32_t n_sessions)
 {
     struct unverified_session sessions[128];
     char id[32];
-    fixture_use_level(level);
     struct store *store = new_store(TERMINATION_ALWAYS);
     const struct unverified_session model = fixture_unverified(0, 1);
     for (uint32_t i = 0; i < n_sessions; i++)
@@ -671,19 +669,17 @@ static uint32_t restart_fleet(uint32_t level, uint32_t n_agents, uint32_t n_sess
 
 Test(store_exposures, E6_the_documented_number_of_agents_restarts_together_without_an_attestation)
 {
-    expect_eq(restart_fleet(LEVEL_FIFTH, 1000, 10), 0);
-    expect_eq(restart_fleet(LEVEL_OLDEST, 30, 128), 0);
-    expect_eq(restart_fleet(LEVEL_OLDEST, 60, 100), 1, "level 4 must merge as 1.0.0-rc.2 does");
+    expect_eq(restart_fleet(1000, 10), 0);
+    expect_eq(restart_fleet(60, 128), 0);
 }
 
 /* --- Retention ---------------------------------------------------------------------------------------------------- */
 
-TestAtBothLevels(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_while_an_exposure_names_them)
+Test(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_while_an_exposure_names_them)
 {
     struct store *store = store_with_task(true);
     struct task task;
     report_grant(store, 2, 2, 3);
-    /* Feature level 4 treats a longer step as an outage, during which it removes no grant. */
     for (int64_t now_ms = T0; now_ms <= T0 + 4 * HOUR_MS; now_ms += HOUR_MS / 10) {
         points_settle(store, store_revision(store));
         advance_to(store, now_ms);
@@ -698,7 +694,7 @@ TestAtBothLevels(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_whi
     points_finish(store);
 }
 
-TestAtBothLevels(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_ones)
+Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_ones)
 {
     const struct store_options options = {.ended_grants_max = 2};
     struct store *store = fixture_store(&options);

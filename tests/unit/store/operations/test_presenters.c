@@ -203,31 +203,24 @@ Test(presenters, an_active_token_represents_the_user_who_requested_it_for_themse
     store_free(store);
 }
 
-Test(presenters, the_token_of_a_grant_for_one_tool_reaches_no_other_grant_from_level_5)
+Test(presenters, the_token_of_a_grant_for_one_tool_reaches_no_other_grant)
 {
-    for (uint32_t level = LEVEL_FOURTH; level <= LEVEL_FIFTH; level++) {
-        fixture_use_level(level);
-        struct store *store = store_with_gateway();
-        struct command command = request_through(AGENT, 1, AGENT, "mcp/files/query/orders/1");
-        command.request.terms.requested_via = (struct slice){0};
-        fixture_must(store, command, T0);
-        command = fixture_about(COMMAND_SET_TOKEN, 1, AGENT);
-        command.set_token.token_sha256 = key(1);
-        fixture_must(store, command, T0);
-        fixture_must(store, request_through(GATEWAY, 2, AGENT, "mcp/files/read"), T0);
+    struct store *store = store_with_gateway();
+    struct command command = request_through(AGENT, 1, AGENT, "mcp/files/query/orders/1");
+    command.request.terms.requested_via = (struct slice){0};
+    fixture_must(store, command, T0);
+    command = fixture_about(COMMAND_SET_TOKEN, 1, AGENT);
+    command.set_token.token_sha256 = key(1);
+    fixture_must(store, command, T0);
+    fixture_must(store, request_through(GATEWAY, 2, AGENT, "mcp/files/read"), T0);
 
-        struct store_previewer who = gateway_previewer(AGENT);
-        command = request_through(GATEWAY, 3, AGENT, "mcp/files/query/orders/2");
-        who.presenter.token_sha256 = command.request.presented_token = key(1);
-        expect_eq(preview_by(store, who, "mcp/files/query/orders/1").availability, AVAILABILITY_GRANTED);
-        expect_eq(preview_by(store, who, "mcp/files/read").availability,
-                  level == LEVEL_FOURTH ? AVAILABILITY_GRANTED : AVAILABILITY_REFUSED);
-        if (level == LEVEL_FOURTH)
-            fixture_must(store, command, T0);
-        else
-            expect_refused(store, command, LAPSE_PERMISSION_DENIED, "lacks the action connect");
-        store_free(store);
-    }
+    struct store_previewer who = gateway_previewer(AGENT);
+    command = request_through(GATEWAY, 3, AGENT, "mcp/files/query/orders/2");
+    who.presenter.token_sha256 = command.request.presented_token = key(1);
+    expect_eq(preview_by(store, who, "mcp/files/query/orders/1").availability, AVAILABILITY_GRANTED);
+    expect_eq(preview_by(store, who, "mcp/files/read").availability, AVAILABILITY_REFUSED);
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "lacks the action connect");
+    store_free(store);
 }
 
 Test(presenters, repeated_gateway_requests_create_one_request)
@@ -544,29 +537,26 @@ Test(presenters, a_used_up_grant_is_not_concurrent_and_starts_the_cool_down)
     store_free(store);
 }
 
-Test(presenters, from_level_5_any_used_up_grant_is_not_concurrent_and_its_last_use_starts_the_cool_down)
+Test(presenters, any_used_up_grant_is_not_concurrent_and_its_last_use_starts_the_cool_down)
 {
-    for (uint32_t level = LEVEL_FOURTH; level <= LEVEL_FIFTH; level++) {
-        fixture_use_level(level);
-        struct policy_rule rule = governed_rule("all", "db/*");
-        rule.automatic = true;
-        rule.limits = (struct policy_limits){.concurrent = 1, .cool_down_ms = 1000};
-        struct store *store = store_with_gateway();
-        fixture_must(store, governed_policy(&rule, 1), T0);
-        struct command request = request_through(AGENT, 1, AGENT, "db/orders");
-        struct command use = fixture_about(COMMAND_USE, 1, GATEWAY);
-        request.request.terms.requested_via = (struct slice){0};
-        request.request.terms.max_uses = 1;
-        use.use.in_progress = true;
-        fixture_must(store, request, T0);
-        fixture_must(store, use, T0 + 5000);
-        store = tasks_restored(store);
-        request.request.grant = fixture_id(2);
-        expect_neq(fixture_apply(store, request, T0 + 5999).error.code, LAPSE_OK);
-        expect_eq(fixture_apply(store, request, T0 + 6000).error.code == LAPSE_OK, level == LEVEL_FIFTH);
-        fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0 + 6000);
-        store_free(store);
-    }
+    struct policy_rule rule = governed_rule("all", "db/*");
+    rule.automatic = true;
+    rule.limits = (struct policy_limits){.concurrent = 1, .cool_down_ms = 1000};
+    struct store *store = store_with_gateway();
+    fixture_must(store, governed_policy(&rule, 1), T0);
+    struct command request = request_through(AGENT, 1, AGENT, "db/orders");
+    struct command use = fixture_about(COMMAND_USE, 1, GATEWAY);
+    request.request.terms.requested_via = (struct slice){0};
+    request.request.terms.max_uses = 1;
+    use.use.in_progress = true;
+    fixture_must(store, request, T0);
+    fixture_must(store, use, T0 + 5000);
+    store = tasks_restored(store);
+    request.request.grant = fixture_id(2);
+    expect_neq(fixture_apply(store, request, T0 + 5999).error.code, LAPSE_OK);
+    fixture_must(store, request, T0 + 6000);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0 + 6000);
+    store_free(store);
 }
 
 Test(presenters, the_extensions_of_a_gateway_do_not_count_as_requests)
