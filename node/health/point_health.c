@@ -24,8 +24,9 @@ static bool observe_point(void *arg, const struct point *point, struct point_con
     const bool is_due = expiry_is_near(certificate, tls_time_ms() / 1000);
     contact->certificate_expires_s = is_due ? certificate.until_s : 0;
     (void)snprintf(contact->expiring_ca, sizeof contact->expiring_ca, "%s", is_due ? certificate.ca : "");
-    contact->blocks_retention = max_u64(lease_node_find_enforced(node, point->instance), point->revision) <
-                                store_unsettled_revision(context_store(health->context));
+    contact->blocks_retention =
+        !point->synchronizing && max_u64(lease_node_find_enforced(node, point->instance), point->revision) <
+                                     store_unsettled_revision(context_store(health->context));
     return true;
 }
 

@@ -1299,3 +1299,17 @@ Test(lease, E3_an_instance_that_has_not_reported_holds_only_the_grants_that_end_
     expect_eq(read_settled(world), ended + 1);
     world_free(world);
 }
+
+Test(lease, E3_a_synchronizing_instance_holds_no_grants)
+{
+    struct world *world = world_new(1, LEASE_BROKEN_NOTHING);
+    struct command starting = fixture_register("starting", 7, "db/prod/*");
+    starting.register_point.synchronizing = true;
+    (void)world_point(world, 1);
+    world_commit(world, &starting);
+    const uint64_t ended = complete_grant(world);
+    world_elect(world, 1);
+    world_run(world, 3000);
+    expect_eq(read_settled(world), ended);
+    world_free(world);
+}
