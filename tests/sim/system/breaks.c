@@ -275,6 +275,12 @@ WRAP(lapse_result, retention_apply_settled, (struct apply * apply))
     return result;
 }
 
+WRAP(void, relatives_note_removal, (struct store * store, uint32_t slot))
+{
+    if (!is_broken(BREAK_RELATIVES))
+        __real_relatives_note_removal(store, slot);
+}
+
 WRAP(lapse_result, locks_apply_unlock, (struct apply * apply))
 {
     const struct command *original = apply->command;

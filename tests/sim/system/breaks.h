@@ -78,6 +78,7 @@
     X(BREAK_LIMIT_DROP, "limit-drop", "E6: the store drops an exposure at a limit")                                    \
     X(BREAK_LIMIT_GRANTS, "limit-grants", "E6: an exposure with too many grants is not widened")                       \
     X(BREAK_DESCENDANTS, "descendants", "E7: a selector does not cover derived grants")                                \
+    X(BREAK_RELATIVES, "relatives", "E7: the store forgets that a grant had a child or an extension")                  \
     X(BREAK_OTHER_NAMES, "other-names", "E7: a selector does not cover a person's other names")                        \
     X(BREAK_LINKED, "linked", "E7: a failed barrier ignores the exposures that were opened after it completed")        \
     X(BREAK_BLAME, "blame", "E7: each exposure in a command's scope fails the command")                                \

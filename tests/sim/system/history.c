@@ -41,6 +41,7 @@ static struct {
     } events[REVISIONS_MAX];
     uint64_t epoch, revision;
     bool has_newest_level;
+    int64_t newest_level_us; /* When the cluster last reached that level. */
     int64_t time_ms, elected_us;
     struct random_id expired_leases[1024];
     uint32_t n_expired_leases;
@@ -61,6 +62,11 @@ uint64_t history_revision(void)
 uint64_t history_epoch(void)
 {
     return history.epoch;
+}
+
+bool history_had_old_level(int64_t since_us)
+{
+    return feature_is_enabled(WITH_LEVEL_CHANGES) && (!history.has_newest_level || history.newest_level_us >= since_us);
 }
 
 bool history_has_newest_level(void)
@@ -254,6 +260,8 @@ WRAP(void, audit_feed_on_event, (struct audit_feed * feed, const struct store_ev
         return;
     history.epoch = store_epoch(context_store(context));
     if (event->revision > history.revision) {
+        if (!history.has_newest_level)
+            history.newest_level_us = sim_now_us();
         history.has_newest_level = store_level(context_store(context)) == level_newest();
         record_event(event, context_time_ms(context));
     } else if (!chain_head_equal(event->head, &history.events[event->revision].head)) {

@@ -10,6 +10,8 @@ uint64_t history_revision(void);
 uint64_t history_epoch(void);
 /* Returns whether the cluster has reached the newest feature level. */
 bool history_has_newest_level(void);
+/* Returns whether the cluster has been below the newest feature level at or after the true time `since_us`. */
+bool history_had_old_level(int64_t since_us);
 /* Returns a cluster time that has certainly been reached. */
 int64_t history_time_ms(void);
 /* Returns when the latest leader was elected. */

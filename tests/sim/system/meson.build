@@ -223,6 +223,7 @@ system_breaks = {
   'omission': [open_access, exposure_runs, '--with', 'point-kill'],
   'limit-drop': [open_access, small_runs, '--with', 'low-limits,stuck-sessions'],
   'limit-grants': [open_access, small_runs, '--with', 'low-limits,point-kill', '--without', 'stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace'],
+  'relatives': [open_access, exposure_runs, '--with', 'small-store,derived-grants,stuck-sessions,revoke', '--without', 'faults,level-changes'],
   'descendants': [open_access, stuck_runs, '--with', 'derived-grants'],
   'other-names': [open_access, stuck_runs, '--with', 'second-name,lock-subject'],
   'linked': [open_access, exposure_runs, '--with', 'stuck-sessions,point-partition'],
