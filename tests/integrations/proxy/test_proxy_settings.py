@@ -24,6 +24,9 @@ EXTREMES = """select json_object_agg(category, settings) from (select category, 
     when 'string' then array['', repeat(coalesce(boot_val, '') || ',', 20) || coalesce(boot_val, '')]
     else array[min_val, max_val] end order by name) as settings
     from pg_settings where context = 'user' group by category) categories"""
+# From PostgreSQL 16, a role cannot reset transaction_read_only, which each transaction overwrites.
+ASSERT_UNAFFECTED = """select 1 / (count(*) = 0)::int from pg_settings where source = 'user'
+    and (name, setting) <> ('transaction_read_only', 'off')"""
 PLANNER = {"geqo_threshold": "2", "geqo_generations": "2147483647"}
 # These overloads stand for an unknown setting that makes a statement of the proxy run for days. The first stalls the
 # inspection of a session whose work_mem is 4711 kB, and the second stalls each rollback.
@@ -82,7 +85,7 @@ class Settings(ProxyCase):
         for name, value in settings.items():
             attacker.exchange(query(f"alter role current_user set {name} = '{value}'"))
         with contextlib.closing(Client(self.proxy, person="dev2")) as other:
-            other.ask(query("select 1 / (count(*) = 0)::int from pg_settings where source = 'user'"))
+            other.ask(query(ASSERT_UNAFFECTED))
 
     @pytest.mark.enumeration(has_sample=True)
     def test_G11_no_extreme_setting_stops_another_login_or_a_revocation(self):
@@ -127,6 +130,18 @@ class Settings(ProxyCase):
             attacker.ask(query(f"do $$begin execute {statement}; end$$"))
             self.assertEqual(self.output_of(self.start_login("dev2")), "4MB")
             self.assert_no_role_settings()
+
+    def test_G11_an_unresettable_setting_neither_affects_other_users_nor_protects_other_settings(self):
+        self.grant()
+        attacker = self.client()
+        for scope in "", "in database postgres":
+            for setting in "transaction_read_only = on", f"seed = '0.5{1000 * '0'}'", "work_mem = '5MB'":
+                attacker.ask(query(f"alter role current_user {scope} set {setting}"))
+        sql = "select current_setting('work_mem'), current_setting('transaction_read_only'), random()"
+        first, second = (self.proxy.psql("read", sql, person="dev2").stdout for _ in range(2))
+        self.assertRegex(first, r"^4MB\|off\|")
+        self.assertNotEqual(first, second)
+        self.assertNotIn("0.5", self.admin.ask("select setconfig from pg_db_role_setting"))
 
     def test_G11_a_setting_for_another_database_affects_no_login(self):
         self.grant()
