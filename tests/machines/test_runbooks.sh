@@ -299,7 +299,7 @@ nodes=lapse1.example.org:7400,lapse2.example.org:7400,lapse3.example.org:7400
 in_plan <<END
 lapse profile add oncall --cert pki/oncall.pem --key pki/oncall.key --ca pki/ca.pem --endpoints $nodes
 lapse cluster roles set user:operator operator approver
-# while_revoking exceeds the quota. A prober has none, and the previous release would reject limits.bulk-requesters.
+# while_revoking exceeds the quota. A prober has none.
 lapse cluster roles set user:dev1 requester prober --yes
 scp -r pki db1:
 END
