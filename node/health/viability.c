@@ -31,10 +31,13 @@ struct leader_view {
 static bool is_storing(const struct node_health *health, const struct diagnosis_member *member, uint64_t index)
 {
     struct log_position stored;
+    if (!member->is_connected || member->condition == MEMBER_DISK_STALLED || member->condition == MEMBER_UNRESPONSIVE)
+        return false;
+    /* A member may lack entries only because this leader cannot read them from its hung disk. */
+    if (replica_disk_works_at(health->context->replica, member->id))
+        return true;
     /* A spare receives entries only while it catches up, so any entry of this term is sufficient. */
-    return member->is_connected && member->condition != MEMBER_DISK_STALLED &&
-           member->condition != MEMBER_UNRESPONSIVE &&
-           replica_acknowledged(health->context->replica, member->id, &stored) &&
+    return replica_acknowledged(health->context->replica, member->id, &stored) &&
            (stored.index >= index || !member->is_voter);
 }
 

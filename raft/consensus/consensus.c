@@ -86,6 +86,11 @@ void consensus_forget_leader(struct consensus *core)
     core->raft.follower_state.current_leader.id = 0;
 }
 
+uint64_t consensus_voted_for(const struct consensus *core)
+{
+    return core->raft.voted_for;
+}
+
 uint64_t consensus_commit(const struct consensus *core)
 {
     return core->commit;

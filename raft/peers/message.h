@@ -11,7 +11,7 @@
  *   CHUNK, CHUNK_ACK         snapshot transfer                    leader <-> follower
  *   FORWARD, REFUSED         commands for the leader              follower <-> leader
  *   READ, READ_INDEX         index for a linearizable read        follower <-> leader
- *   PROBE, PROBE_ACK         confirmation of leadership           leader <-> voters
+ *   PROBE, PROBE_ACK         confirmation of leadership or disks  leader <-> voters
  *   LEASE                    enforcement leases (node/leases)     follower <-> leader
  *   AUDIT                    audit records, heads (node/audit)    any <-> any
  *   SHORTAGE                 the sender is low on memory          follower --> leader
@@ -82,7 +82,7 @@ struct message_envelope {
 };
 
 /* A decoded frame, whose slices are borrowed from the encoded one. Each type's own fields are in a member of the union.
- * peer.proto documents them, and raft/peers/codecs.ini assigns them to types. PROBE and PROBE_ACK have none. */
+ * peer.proto documents them, and raft/peers/codecs.ini assigns them to types. */
 struct message {
     enum message_type type;
     struct message_envelope envelope;
@@ -98,6 +98,8 @@ struct message {
         struct message_refused refused;
         struct message_read read;
         struct message_read_index read_index;
+        struct message_probe probe;
+        struct message_probe_ack probe_ack;
         struct message_lease lease;
         struct message_audit audit;
         struct message_shortage shortage;

@@ -54,6 +54,17 @@ void replica_persist_vote(void *arg, uint64_t term, uint64_t voted_for)
     submit_job(replica, job);
 }
 
+void replica_test_disk(struct replica *replica, uint64_t leader)
+{
+    if (replica->disk.unfinished > 0)
+        return;
+    struct storage_job *job = replica_job(STORAGE_VOTE);
+    job->term = consensus_term(replica->core);
+    job->voted_for = consensus_voted_for(replica->core);
+    job->tag = leader;
+    submit_job(replica, job);
+}
+
 void replica_persist_entries(void *arg, uint64_t index)
 {
     struct replica *replica = arg;
@@ -88,6 +99,10 @@ void replica_log_done(struct replica *replica, struct storage_job *job)
     switch (job->type) {
     case STORAGE_VOTE:
         record_completed_write(replica);
+        if (job->tag != 0) { /* No frame waits for a test write. */
+            replica_send(replica, job->tag, &(struct message){.type = MESSAGE_PROBE_ACK, .probe_ack.tests_disk = true});
+            break;
+        }
         outbox_pass(&replica->outbox);
         result = consensus_vote_persisted(replica->core, replica_now_ms(replica), &error);
         if (replica_survived(replica, result, &error))

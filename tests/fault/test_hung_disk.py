@@ -11,6 +11,7 @@ import unittest
 import pytest
 
 from tests.fault.hostile import Cluster, eventually
+from tests.support.agent import Agent
 from tests.support.harness import BUILD, LONG_LEASES, grpc, message
 from tests.support.login_cluster import Issuer, LoginCluster, Person
 from tests.support.probe import WithProbes
@@ -62,6 +63,30 @@ class HungDisk(unittest.TestCase):
             hung.start()
             eventually("the point has returned to the near node", hung.is_ready)
             cluster.assert_one_history()
+
+    def test_G11_a_hang_of_all_disks_for_12_s_denies_no_check(self):
+        """The followers' disks hang last, so they have committed entries without the leader's disk."""
+        with self.cluster(settings={"raft-election-timeout-ms": 2000}) as cluster:
+            grant = cluster.request_active()
+            agent = Agent(cluster, "agent", cluster.nodes, point="lease-ms = 5000").start()
+            self.addCleanup(agent.stop, signal.SIGKILL)
+            agent.wait_for("ALLOWS", resource=grant.resource)
+            leader = cluster.leader()
+            term = cluster.status(leader).term
+            self.switches[leader.id - 1].touch()
+            cluster.request_active(resource="db/prod/payments")
+            for switch in self.switches:
+                switch.touch()
+            until = time.monotonic() + 12
+            while time.monotonic() < until:
+                self.assertEqual(agent.verdict(grant.resource), "ALLOWS")
+                time.sleep(0.05)
+            self.assertEqual((leader.metric("lapse_disk_stalled"), leader.metric("lapse_is_leader")), (1, 1))
+            self.assertEqual(cluster.status(leader).term, term)
+            for switch in self.switches:
+                switch.unlink()
+            cluster.grants("operator", "Revoke", grant_id=grant.id, reason="the disks work again")
+            agent.wait_for("NO_GRANT", resource=grant.resource)
 
     def test_a_new_leader_that_waits_for_its_disk_still_has_cluster_time(self):
         """A new leader has no cluster time of its own until its first entry is committed. Until then, logins, tokens

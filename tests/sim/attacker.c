@@ -153,11 +153,14 @@ static void restrict_message(const struct attacker *attacker, const struct sim_n
     } else if (message->type == MESSAGE_FORWARD || message->type == MESSAGE_SHORTAGE) {
         /* These would submit commands as any principal, or report a lack of memory for new access. */
         message->type = MESSAGE_PROBE;
+        message->probe = (struct message_probe){0};
     } else if (message->type == MESSAGE_LEASE) {
         message->lease.data = slice_str("what its points have confirmed");
     } else if ((message->type == MESSAGE_REFUSED || message->type == MESSAGE_READ_INDEX) &&
                attacker->leader_id == attacker->stolen->id) {
-        message->type = MESSAGE_PROBE; /* The node would accept these as its leader's responses. */
+        /* The node would accept these as its leader's responses. */
+        message->type = MESSAGE_PROBE;
+        message->probe = (struct message_probe){0};
     }
 }
 

@@ -342,7 +342,10 @@ struct message attack_draw(struct sim *sim, const struct attack_target *target, 
         message.snapshot_status.status = (uint32_t)sim_below(sim, SNAPSHOT_STATUS_WRITES + 1);
         break;
     case MESSAGE_PROBE:
+        message.probe.tests_disk = sim_chance(sim, 500000);
+        break;
     case MESSAGE_PROBE_ACK:
+        message.probe_ack.tests_disk = sim_chance(sim, 500000);
         break;
     }
     return message;

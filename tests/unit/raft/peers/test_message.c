@@ -103,7 +103,10 @@ static struct message full_message(enum message_type type, struct buf *list)
         message.read_index = (struct message_read_index){.sequence = 14, .index = 15, .end = 16};
         break;
     case MESSAGE_PROBE:
+        message.probe.tests_disk = true;
+        break;
     case MESSAGE_PROBE_ACK:
+        message.probe_ack.tests_disk = true;
         break;
     case MESSAGE_LEASE:
         message.lease.data = slice_str("lease frame");

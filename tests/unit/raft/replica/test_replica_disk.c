@@ -31,6 +31,71 @@ Test(replica_disk, G1_a_leader_whose_disk_hangs_hands_over_and_nothing_acknowled
     fixture_free(fixture);
 }
 
+/* Returns a cluster whose leader's disk has just hung, while `behind` needs entries that are only on that disk. */
+static struct fixture *hang_leader_during_catch_up(struct fixture_node **behind, struct fixture_write *write)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    fixture->options.disk_hangs_ms = HANGS_MS;
+    fixture->options.loaded_bytes = 1;
+    fixture_start_all(fixture);
+    struct fixture_node *leader = fixture_leader(fixture);
+    *behind = fixture_follower(fixture);
+    fixture_kill(*behind);
+    fixture_fill(leader, 20, 1);
+    leader->hold_disk = true;
+    fixture_start(*behind);
+    fixture_write(leader, write, 30, 30, 60000);
+    fixture_run(fixture, HANGS_MS / 2);
+    expect_eq(write->done, 0);
+    return fixture;
+}
+
+Test(replica_disk, G11_a_leader_transfers_leadership_if_a_follower_must_catch_up_from_its_hung_disk)
+{
+    struct fixture_node *behind;
+    struct fixture_write write;
+    struct fixture *fixture = hang_leader_during_catch_up(&behind, &write);
+    fixture_run(fixture, HANGS_MS + 500);
+    expect_neq(fixture_status(behind).leader, write.node->id);
+    fixture_kill(write.node);
+    fixture_fill(behind, 5, 40);
+    fixture_free(fixture);
+}
+
+/* Checks that the node keeps leading and confirms reads for 12 s. */
+static void expect_stable_leader(struct fixture_node *leader)
+{
+    const uint64_t term = fixture_status(leader).term;
+    for (int i = 0; i < 120; i++) {
+        struct fixture_read read;
+        fixture_read(leader, &read, 1000);
+        fixture_run(leader->fixture, 100);
+        expect(read.done == 1 && lapse_is_ok(read.result) && fixture_status(leader).term == term);
+    }
+}
+
+Test(replica_disk, a_leader_stays_if_the_idle_disk_of_a_lagging_follower_hangs_too)
+{
+    struct fixture_node *behind;
+    struct fixture_write write;
+    struct fixture *fixture = hang_leader_during_catch_up(&behind, &write);
+    behind->hold_disk = true;
+    expect_stable_leader(write.node);
+    fixture_free(fixture);
+}
+
+Test(replica_disk, a_leader_stays_if_the_other_disks_hang_after_they_have_committed_without_it)
+{
+    struct fixture *fixture = three_that_notice_soon();
+    struct fixture_node *leader = fixture_leader(fixture);
+    leader->hold_disk = true;
+    fixture_fill(leader, 5, 10);
+    for (uint32_t i = 0; i < fixture->n; i++)
+        fixture->nodes[i].hold_disk = true;
+    expect_stable_leader(leader);
+    fixture_free(fixture);
+}
+
 Test(replica_disk, a_node_whose_disk_recovers_participates_again)
 {
     struct fixture *fixture = three_that_notice_soon();
