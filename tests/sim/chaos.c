@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/minmax.h"
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
 #include "tests/sim/regions.h"
@@ -12,6 +13,9 @@
 struct chaos {
     struct sim *sim;
     uint32_t total_weight;
+    struct sim_node *target; /* The node that has triggered the current fault, or NULL. */
+    int64_t next_trigger_us; /* Earliest time at which a node can trigger a fault. */
+    uint32_t persistent; /* Bit set of the nodes with a persistent fault, which no undo of an earlier fault may end. */
 };
 
 static struct sim_node *draw_node(struct sim *sim)
@@ -23,6 +27,9 @@ static struct sim_node *draw_node(struct sim *sim)
 static struct sim_node *draw_victim(struct sim *sim)
 {
     struct sim_node *leader = nodes_leader(sim);
+    if (sim->chaos->target != NULL && sim_chance(sim, 500000)) {
+        return sim->chaos->target;
+    }
     return leader != NULL && sim_chance(sim, 400000) ? leader : draw_node(sim);
 }
 
@@ -32,6 +39,11 @@ static int64_t draw_length(struct sim *sim)
 }
 
 /* --- Undoing faults ----------------------------------------------------------------------------------------------- */
+
+static bool has_persistent_fault(const struct sim_node *node)
+{
+    return (node->sim->chaos->persistent & 1u << node->place) != 0;
+}
 
 static void undo_end(void *arg, uint64_t tag)
 {
@@ -45,7 +57,9 @@ static void undo_end(void *arg, uint64_t tag)
 static void undo_pause(void *arg, uint64_t tag)
 {
     (void)tag;
-    node_resume(arg);
+    if (!has_persistent_fault(arg)) {
+        node_resume(arg);
+    }
 }
 
 static void undo_disk(void *arg, uint64_t tag)
@@ -53,7 +67,7 @@ static void undo_disk(void *arg, uint64_t tag)
     (void)tag;
     struct sim_node *node = arg;
     node->disk_slowness = 1;
-    node->disk_hangs = false;
+    node->disk_hangs = node->disk_hangs && has_persistent_fault(node);
     node->disk_faulty = false;
     virtual_disk_heal(node->disk);
     virtual_disk_set_capacity(node->disk, 0);
@@ -63,7 +77,9 @@ static void undo_disk(void *arg, uint64_t tag)
 static void undo_cut(void *arg, uint64_t tag)
 {
     struct sim *sim = arg;
-    network_repair(sim->network, (uint32_t)(tag / SIM_NODES_MAX), (uint32_t)(tag % SIM_NODES_MAX));
+    if (sim->chaos->persistent == 0) {
+        network_repair(sim->network, (uint32_t)(tag / SIM_NODES_MAX), (uint32_t)(tag % SIM_NODES_MAX));
+    }
 }
 
 static void undo_delay(void *arg, uint64_t tag)
@@ -371,7 +387,23 @@ static void fall_behind(struct sim *sim)
     sim_after(sim, draw_length(sim), set_pressure, node, 0);
 }
 
-/* Adds, promotes or removes node `id`. Keeps at least the initial number of voters. */
+/* Returns whether a majority of the voters without `id` has stored an entry of the leader's term. lapsed removes a voter
+ * only with such evidence (proto/api/viability.h). */
+static bool has_majority_without(struct replica *leader, uint64_t id)
+{
+    const struct replica_member *members;
+    uint32_t n = replica_members(leader, &members), voters = 0, storing = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        struct log_position stored;
+        if (members[i].role == REPLICA_VOTER && members[i].id != id) {
+            voters++;
+            storing += replica_acknowledged(leader, members[i].id, &stored);
+        }
+    }
+    return 2 * storing > voters;
+}
+
+/* Adds, promotes, moves or removes node `id`, which may be the leader. */
 static lapse_result change_member(struct sim *sim, struct replica *leader, uint64_t id, struct lapse_error *error)
 {
     const struct replica_member *members;
@@ -384,8 +416,13 @@ static lapse_result change_member(struct sim *sim, struct replica *leader, uint6
     if (at == n) {
         return replica_add(leader, id, node_address((uint32_t)id - 1), error);
     }
+    if (sim_chance(sim, 100000)) {
+        const char address[] = {'m', (char)('0' + id), ':', (char)('1' + sim_below(sim, 9)), '\0'};
+        return replica_move(leader, id, address, error);
+    }
     if (members[at].role == REPLICA_VOTER) {
-        return voters > sim->n_voters ? replica_remove(leader, id, error) : lapse_ok();
+        return voters > sim->n_voters_min && has_majority_without(leader, id) ? replica_remove(leader, id, error)
+                                                                              : lapse_ok();
     }
     return sim_chance(sim, 200000) ? replica_remove(leader, id, error) : replica_promote(leader, id, error);
 }
@@ -527,6 +564,135 @@ static void on_fault_timer(void *arg, uint64_t tag)
     sim_after(chaos->sim, sim_around(chaos->sim, chaos->sim->profile->fault_gap_us), on_fault_timer, chaos, tag);
 }
 
+static void inject_triggered_fault(void *arg, uint64_t tag)
+{
+    struct sim_node *node = arg;
+    struct chaos *chaos = node->sim->chaos;
+    (void)tag;
+    if (!node->sim->healed) {
+        enum fault fault;
+        do { /* Each profile with triggers also has a real fault. */
+            fault = draw_fault(chaos);
+        } while (fault == FAULT_MEMBERS);
+        chaos->target = node;
+        inject_fault(node->sim, fault);
+        chaos->target = NULL;
+    }
+}
+
+void chaos_trigger(struct sim_node *node)
+{
+    struct sim *sim = node->sim;
+    if (sim->healed || sim->now_us < sim->chaos->next_trigger_us || !sim_chance(sim, sim->profile->trigger_ppm)) {
+        return;
+    }
+    /* The pause keeps the effects of each fault from triggering several more without limit. */
+    sim->chaos->next_trigger_us = sim->now_us + (sim_chance(sim, 500000) ? 0 : sim->profile->fault_length_us);
+    const int64_t delay_us_max = INT64_C(1) << sim_between(sim, 4, 13);
+    sim_after(sim, sim_between(sim, 1, delay_us_max), inject_triggered_fault, node, 0);
+}
+
+/* --- Persistent faults ---------------------------------------------------------------------------------------- */
+
+/* A node with one of the first kinds of fault has no influence on the others. */
+enum persistent_fault {
+    DEAD,
+    PAUSED,
+    ISOLATED,
+    HUNG_DISK,
+    FLAPPING,
+    ONLY_SENDS,
+    ONLY_RECEIVES,
+    SOME_LINKS,
+    SOME_DIRECTIONS,
+    PERSISTENT_FAULTS
+};
+
+/* Cuts all links of a node or repairs them, and reverses that after a random time. */
+static void flap_links(void *arg, uint64_t must_cut)
+{
+    struct sim_node *node = arg;
+    struct sim *sim = node->sim;
+    if (!has_persistent_fault(node)) {
+        return;
+    }
+    for (uint32_t i = 0; i < sim->n_nodes; i++) {
+        if (i != node->place && must_cut) {
+            network_cut(sim->network, i, node->place, false);
+            network_cut(sim->network, node->place, i, false);
+        } else if (!has_persistent_fault(sim->nodes[i])) {
+            network_repair(sim->network, i, node->place);
+            network_repair(sim->network, node->place, i);
+        }
+    }
+    sim_after(sim, draw_length(sim), flap_links, node, !must_cut);
+}
+
+static void inject_persistent_fault(struct sim_node *node, enum persistent_fault fault)
+{
+    struct sim *sim = node->sim;
+    sim_trace(sim, node->id, "persistent", fault, 0, 0);
+    sim->chaos->persistent |= 1u << node->place;
+    if (fault == DEAD) {
+        node_end(node, sim_chance(sim, 500000) ? NODE_KILLED : NODE_POWER_LOST);
+        node->stays_down = true;
+    } else if (fault == PAUSED) {
+        node_pause(node);
+    } else if (fault == HUNG_DISK) {
+        node->disk_hangs = true;
+    } else if (fault == FLAPPING) {
+        flap_links(node, true);
+    } else {
+        for (uint32_t i = 0; i < sim->n_nodes; i++) {
+            const bool cuts_incoming = fault < SOME_LINKS ? fault != ONLY_RECEIVES : sim_chance(sim, 500000);
+            const bool cuts_outgoing = fault < SOME_LINKS    ? fault != ONLY_SENDS
+                                       : fault == SOME_LINKS ? cuts_incoming
+                                                             : sim_chance(sim, 500000);
+            if (i != node->place && cuts_incoming) {
+                network_cut(sim->network, i, node->place, false);
+            }
+            if (i != node->place && cuts_outgoing) {
+                network_cut(sim->network, node->place, i, false);
+            }
+        }
+    }
+}
+
+/* Returns the number of failures that every configuration tolerates that may still be in force. */
+static uint32_t count_tolerated_failures(const struct sim *sim)
+{
+    int64_t tolerated = SIM_NODES_MAX;
+    for (uint32_t i = 0; i < sim->n_nodes; i++) {
+        const struct replica_member *members;
+        if (!sim->nodes[i]->up || sim->nodes[i]->fatal || sim->nodes[i]->rotten) {
+            return 0;
+        }
+        uint32_t n = replica_members(sim->nodes[i]->replica, &members), voters = 0;
+        for (uint32_t k = 0; k < n; k++) {
+            voters += members[k].role == REPLICA_VOTER;
+        }
+        tolerated = n > 0 ? min_i64(tolerated, (voters - 1) / 2) : tolerated;
+    }
+    return (uint32_t)tolerated;
+}
+
+uint32_t chaos_fail_minority(struct chaos *chaos)
+{
+    struct sim *sim = chaos->sim;
+    chaos_heal(chaos);
+    const uint32_t tolerated = count_tolerated_failures(sim);
+    for (uint32_t i = 0; i < tolerated; i++) {
+        struct sim_node *node = draw_victim(sim);
+        /* Only a hung disk lets a faulty node keep leading, so it has a greater share. */
+        const bool hangs = i == 0 && sim_chance(sim, 200000);
+        if (!has_persistent_fault(node)) {
+            inject_persistent_fault(node,
+                                    hangs ? HUNG_DISK : sim_below(sim, i == 0 ? PERSISTENT_FAULTS : ISOLATED + 1));
+        }
+    }
+    return chaos->persistent;
+}
+
 struct chaos *chaos_new(struct sim *sim)
 {
     struct chaos *chaos = mem_calloc(1, sizeof(*chaos));
@@ -549,9 +715,11 @@ void chaos_heal(struct chaos *chaos)
 {
     struct sim *sim = chaos->sim;
     sim->healed = true;
+    chaos->persistent = 0;
     network_heal(sim->network);
     regions_heal(sim->regions);
     for (uint32_t i = 0; i < sim->n_nodes; i++) {
+        sim->nodes[i]->stays_down = false;
         undo_disk(sim->nodes[i], 0);
         undo_low_space(sim->nodes[i], 0);
         undo_pause(sim->nodes[i], 0);

@@ -85,9 +85,9 @@ static void back_off(struct client *client)
     sim_after(sim, sim_around(sim, 60 * SIM_MILLISECOND), start_attempt, client, client->attempt);
 }
 
-/* Retries a command whose names were made canonical with an outdated list of local domains. This does not count as a
- * failure. */
-static void retry_with_new_domains(struct client *client)
+/* Retries after a rejection that is normal without a fault: a full queue, or names that were made canonical with an
+ * outdated list of local domains. */
+static void retry_soon(struct client *client)
 {
     client->waiting = false;
     client->attempt++;
@@ -126,6 +126,13 @@ static bool lacks_space(const struct lapse_error *error)
     return error->code == LAPSE_RESOURCE_EXHAUSTED && strstr(error->message, "low on disk space") != NULL;
 }
 
+/* Returns whether the command was rejected because `waiting_max` others are waiting. */
+static bool lacks_queue_space(const struct lapse_error *error)
+{
+    return error->code == LAPSE_RESOURCE_EXHAUSTED && strstr(error->message, " waiting") != NULL &&
+           strstr(error->message, "try again later") != NULL;
+}
+
 static int64_t now_ms(const struct sim_node *node)
 {
     struct replica_status status;
@@ -151,8 +158,9 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         }
         workload_succeeded(client->clients->workload, &client->op);
     }
-    if (outcome->error.code == LAPSE_UNAVAILABLE && strcmp(outcome->error.message, LOCAL_DOMAINS_CHANGED) == 0) {
-        retry_with_new_domains(client);
+    if ((outcome->error.code == LAPSE_UNAVAILABLE && strcmp(outcome->error.message, LOCAL_DOMAINS_CHANGED) == 0) ||
+        lacks_queue_space(&outcome->error)) {
+        retry_soon(client);
     } else if (is_retryable(outcome->error.code) || lacks_space(&outcome->error)) {
         back_off(client);
     } else if (outcome->error.code == LAPSE_ABORTED) {
@@ -191,6 +199,8 @@ static void on_read(struct replica_read *read, lapse_result result, int64_t time
     if (lapse_is_ok(result)) {
         check_read(client, time_ms);
         finish_operation(client);
+    } else if (result.code == LAPSE_RESOURCE_EXHAUSTED) {
+        retry_soon(client);
     } else {
         back_off(client);
     }

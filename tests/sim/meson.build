@@ -54,17 +54,18 @@ long_sim_timeout_s = 14400
 
 test('sim of the replicas', sim_exe, args: ['--seeds', '20'], suite: 'quick', timeout: 1200)
 
-# These tests run more than 700 fixed seeds, and scripts/test --all adds new ones. A failure prints its seed and the command that replays it.
+# These tests run more than 1,000 fixed seeds, and scripts/test --all adds new ones. A failure prints its seed and the command that replays it.
 sim_tests = {
-  'sim G1 durable': ['G1', '160'],
-  'sim G2 one history': ['G2', '198'],
-  'sim G3 never late': ['G3', '124'],
+  'sim G1 durable': ['G1', '250'],
+  'sim G2 one history': ['G2', '240'],
+  'sim G3 never late': ['G3', '200'],
   'sim G4 once': ['G4', '48'],
   'sim G9 governance': ['G9', '144'],
 }
 foreach name, what : sim_tests
   test(name, sim_exe, args: ['--guarantee', what[0], '--seeds', what[1]], suite: 'sim', timeout: sim_timeout_s)
 endforeach
+test('sim G11 progress while the members change', sim_exe, args: ['--profile', 'members', '--first', '1001', '--seeds', '300'], suite: 'sim', timeout: sim_timeout_s)
 test('sim elections between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: sim_timeout_s)
 test('sim reads of a minority', sim_exe, args: ['--profile', 'splits', '--seeds', '2'], suite: 'sim', timeout: sim_timeout_s)
 test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite: 'sim', timeout: sim_timeout_s)
@@ -73,16 +74,16 @@ test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite:
 
 # Tests of the oracle, which must detect each planted defect: name -> [profile, a part of the violation's message].
 sim_breaks = {
-  'durable': ['crashy', 'but recovered only entry'],
-  'vote': ['elections', 'had reached entry 0 of term'],
-  'order': ['crashy', 'that no node has applied'],
+  'durable': ['storage', 'but recovered only entry'],
+  'vote': ['storage', 'had reached entry 0 of term'],
+  'order': ['storage', 'that no node has applied'],
   'expiry': ['clocks', 'past what clocks allow'],
-  'read': ['partitions', 'a read begun after'],
+  'read': ['network', 'a read begun after'],
   'read-vote': ['splits', 'a read begun after'],
   'chain': ['calm', 'different audit chain head'],
-  'refusal': ['partitions', 'is refused at revision'],
+  'refusal': ['network', 'is refused at revision'],
   'level': ['upgrades', 'this release does not support'],
-  'unset-clock': ['reboots', 'ahead of every wall clock'],
+  'unset-clock': ['clocks', 'ahead of every wall clock'],
   'logout': ['logins', 'gives a role by the group of a login'],
   'groups': ['logins', 'gives a role by the group of a login'],
   'epoch': ['logins', 'a login from before the restore is still active'],

@@ -5,9 +5,11 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "raft/peers/message.h"
 #include "tests/next/next.h"
 #include "tests/sim/attacker.h"
+#include "tests/sim/chaos.h"
 #include "tests/sim/network.h"
 #include "tests/sim/oracle/oracle.h"
 #include "tests/sim/virtual_disk.h"
@@ -287,7 +289,8 @@ bool node_call(struct sim_node *node, node_call_cb call, void *arg, uint64_t tag
 
 uint32_t nodes_election_timeout_ms(const struct sim *sim)
 {
-    return (uint32_t)(20 * sim->distance_us / SIM_MILLISECOND);
+    return sim->distance_us != 0 ? (uint32_t)(20 * sim->distance_us / SIM_MILLISECOND)
+                                 : sim->profile->election_timeout_ms;
 }
 
 static void process_peer_gone(struct sim_node *node, void *arg, uint64_t id)
@@ -305,6 +308,7 @@ void node_handle_gone(struct sim_node *node, uint64_t id)
 void node_pause(struct sim_node *node)
 {
     node->paused = true;
+    node->paused_us = node->sim->now_us;
     sim_trace(node->sim, node->id, "pause", 0, 0, 0);
 }
 
@@ -312,6 +316,7 @@ void node_resume(struct sim_node *node)
 {
     if (node->paused) {
         node->paused = false;
+        node->sim->longest_pause_us = max_i64(node->sim->longest_pause_us, node->sim->now_us - node->paused_us);
         sim_trace(node->sim, node->id, "resume", 0, 0, 0);
         wake_soon(node);
     }
@@ -392,6 +397,7 @@ static void on_store_replaced(void *arg)
     replica_get_status(node->replica, &status);
     sim_trace(node->sim, node->id, "store-replaced", status.applied_index, store_revision(store), 0);
     oracle_store_replaced(node->sim->oracle, node->place, status.applied_index, store);
+    chaos_trigger(node);
 }
 
 static void on_leadership(void *arg, enum replica_state state, uint64_t leader, uint64_t term)
@@ -404,6 +410,27 @@ static void on_leadership(void *arg, enum replica_state state, uint64_t leader, 
         sim->quiet_at_us = sim->now_us + SIM_SECOND + 10 * sim->distance_us;
     }
     oracle_leadership(node->sim->oracle, node->place, state, term);
+    if (state != REPLICA_FOLLOWER) {
+        chaos_trigger(node);
+    }
+}
+
+static void on_members(void *arg, const struct replica_member *members, uint32_t n)
+{
+    struct sim_node *node = arg;
+    uint64_t all = 0, voters = 0; /* Each decimal digit is an ID. */
+    for (uint32_t i = 0; i < n; i++) {
+        all = all * 10 + members[i].id;
+        voters = members[i].role == REPLICA_VOTER ? voters * 10 + members[i].id : voters;
+    }
+    sim_trace(node->sim, node->id, "configuration", all, voters, 0);
+    if (replica_is_ready(node->replica)) {
+        node->sim->member_changes++;
+        /* Changes of the members are rarer than elections, so they get more chances of a fault. */
+        for (int i = 0; i < 3; i++) {
+            chaos_trigger(node);
+        }
+    }
 }
 
 static void on_fatal(void *arg, const struct lapse_error *error)
@@ -436,6 +463,7 @@ static const struct replica_observer replica_observer = {.on_event = on_event,
                                                          .on_applied = on_applied,
                                                          .on_store_replaced = on_store_replaced,
                                                          .on_leadership = on_leadership,
+                                                         .on_members = on_members,
                                                          .on_fatal = on_fatal,
                                                          .on_warning = on_warning};
 
@@ -444,6 +472,8 @@ static void process_new(struct sim_node *node)
     struct sim *sim = node->sim;
     struct replica_options options = {.node_id = node->id,
                                       .election_timeout_ms = nodes_election_timeout_ms(sim),
+                                      .heartbeat_ms = sim->profile->heartbeat_ms,
+                                      .waiting_max = sim->profile->waiting_max,
                                       .snapshot_entries = sim->profile->snapshot_entries,
                                       .trailing_entries = sim->profile->trailing_entries,
                                       /* Two of every three nodes keep few entries in memory, so they must read from
@@ -535,11 +565,12 @@ void node_start(struct sim_node *node)
 {
     struct sim *sim = node->sim;
     CHECK(!node->up);
-    if (node->lost) {
+    if (node->lost || node->stays_down) {
         return;
     }
     next_level_known = node->level = draw_level(sim);
-    struct log_options options = {.segment_bytes = SEGMENT_BYTES};
+    struct log_options options = {.segment_bytes =
+                                      sim->profile->segment_bytes != 0 ? sim->profile->segment_bytes : SEGMENT_BYTES};
     struct log_state state = {0};
     struct lapse_error error = {0};
     if (!lapse_is_ok(log_open(node->disk, &options, &node->log, &state, &error))) {
@@ -607,6 +638,10 @@ void node_end(struct sim_node *node, enum node_end how)
     for (uint32_t i = 0; i < sim->n_nodes; i++) {
         if (i != node->place) {
             network_break(sim->network, i, node->place);
+        }
+        /* The kernel of a killed process still sends its buffered frames, but a machine without power may not. */
+        if (i != node->place && how == NODE_POWER_LOST && sim_chance(sim, 500000)) {
+            network_break(sim->network, node->place, i);
         }
         if (i != node->place && how == NODE_KILLED) {
             network_tell_gone(sim->network, node->place, i);
@@ -703,7 +738,7 @@ struct sim_node *nodes_leader(struct sim *sim)
 
 bool node_votes(const struct sim_node *node)
 {
-    if (node->sim->profile->newcomers == 0) {
+    if (node->sim->profile->weights[FAULT_MEMBERS] == 0) {
         return !node->lost;
     }
     const struct replica_member *members;

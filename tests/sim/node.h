@@ -51,15 +51,17 @@ struct sim_node {
 
     struct log_position position; /* Last log position that was reported as written to this disk. */
 
-    bool rotten; /* A bit was flipped on the disk, so the node may refuse to start. */
-    bool lost;   /* The node refused to start and no longer takes part. */
+    bool rotten;     /* A bit was flipped on the disk, so the node may refuse to start. */
+    bool stays_down; /* A persistent fault keeps the process from starting. */
+    bool lost;       /* The node refused to start and no longer takes part. */
 
     /* State of the process, which is lost when it exits. */
     uint64_t incarnation;
     uint64_t vote_term, voted_for; /* The latest vote that was reported as durable. */
     struct chain_head head;        /* Head of the audit chain after the node's latest event. */
     bool up, paused, fatal;
-    bool ending; /* Set during replica_free; clients treat any result as a lost connection. */
+    int64_t paused_us; /* Time at which the latest pause began. */
+    bool ending;       /* Set during replica_free; clients treat any result as a lost connection. */
     struct log *log;
     struct replica *replica;
     struct disk_queue queues[2];
@@ -79,7 +81,7 @@ void break_logins(enum sim_break broken);
 void break_tasks(enum sim_break broken);
 void break_peers(enum sim_break broken);
 
-/* Returns the election timeout: ten round trips, as the manual recommends, or 0 (the default) for a single site. */
+/* Returns the election timeout: ten round trips, as the manual recommends, or the profile's for a single site. */
 uint32_t nodes_election_timeout_ms(const struct sim *sim);
 
 enum node_end { NODE_KILLED, NODE_POWER_LOST };

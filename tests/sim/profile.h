@@ -1,4 +1,8 @@
-/* The faults and the load that a run simulates. A profile gives ranges and weights, from which the seed draws. */
+/* The faults and the load that a run simulates. A profile gives ranges and weights, from which the seed draws.
+ *
+ * For some profiles, the seed also draws the profile itself: a subset of the faults, their rates, the cluster's size, its
+ * timers and its capacities. A few faults together reach states that a mix of all of them rarely does (Groce et al.,
+ * "Swarm Testing", ISSTA 2012). */
 #ifndef LAPSE_TESTS_SIM_PROFILE_H
 #define LAPSE_TESTS_SIM_PROFILE_H
 
@@ -47,9 +51,11 @@ enum attack { ATTACK_NONE, ATTACK_OUTSIDER, ATTACK_STOLEN, ATTACK_USURPER };
 struct profile {
     const char *name;
     const char *guarantee; /* The main guarantee that the profile tests. */
+    bool is_drawn;         /* profile_draw adds to the weights, and sets the other members. */
     uint32_t weights[FAULT_COUNT];
     int64_t fault_gap_us;    /* Mean time between faults; 0 for no faults. */
     int64_t fault_length_us; /* Mean duration of a fault. */
+    uint32_t trigger_ppm;    /* Share of the changes of a node's role, members or store that a fault follows at once. */
     uint32_t drift_ppm;      /* Maximum rate error of boot clocks. */
     int64_t wall_skew_ms;    /* Maximum initial error of wall clocks. */
     /* Maximum size of a wall-clock step; 0: wall clocks are correct, except in FAULT_REBOOT_ALL. */
@@ -57,11 +63,13 @@ struct profile {
     int64_t wall_error_ms; /* Maximum error of wall clocks in FAULT_REBOOT_ALL. */
     uint64_t snapshot_entries;
     uint64_t trailing_entries;
+    uint32_t election_timeout_ms, heartbeat_ms, waiting_max, segment_bytes; /* 0 for the default. */
     uint32_t loss_ppm;    /* Share of frames that are lost; the others keep their order. */
     uint32_t distance_ms; /* Maximum one-way delay between regions; 0 for a single site. */
     bool datagrams;       /* Frames may be reordered and duplicated, which real connections prevent. */
     uint32_t voters;      /* Initial number of voters; 0: the seed chooses, mostly 3. */
-    uint32_t newcomers;   /* Number of nodes that may be added later; 0: membership is fixed. */
+    uint32_t newcomers;   /* Number of nodes that may be added later. */
+    uint32_t voters_min;  /* Membership changes keep at least this many voters; 0: the initial number. */
     /* Share of operations on policies, locks, eligibilities and so on. If it is 100,000 or more, the workload also
      * locks enforcement points. */
     uint32_t governance_ppm;
@@ -74,6 +82,10 @@ struct profile {
     enum attack attack;
 };
 
+struct sim;
+
+/* Completes a copy of a profile from the run's seed, if the profile has `is_drawn`. */
+void profile_draw(struct sim *sim, struct profile *profile);
 /* Returns the profile with this name, or NULL. */
 const struct profile *profile_find(const char *name);
 /* Returns profile number `i`, or NULL if `i` is out of range. */

@@ -1,5 +1,5 @@
-/* Runs one simulation. After the fault phase, all faults are undone; every node must then serve requests again, and all
- * nodes must agree. */
+/* Runs one simulation. After the fault phase, a minority of the nodes may stay faulty, and the others must commit
+ * entries. Then all faults are undone; every node must serve requests again, and all nodes must agree. */
 #include "tests/sim/sim.h"
 
 #include <inttypes.h>
@@ -37,6 +37,9 @@
  * trips. */
 #define FAR_DELAYS 100
 #define FAR_LENGTH 4
+/* Time for which a majority may commit nothing while a minority is faulty, in addition to some election timeouts. */
+#define PROGRESS_US (3 * SIM_SECOND)
+#define PROGRESS_TIMEOUTS 12
 /* Limit that detects a livelock; far more events than a normal run has. */
 #define EVENTS_MAX 20000000u
 
@@ -192,10 +195,64 @@ static bool has_no_open_barrier(struct sim *sim)
     return oracle_barriers_are_done(sim->oracle);
 }
 
+static void append_noop(struct sim_node *node, void *arg, uint64_t tag)
+{
+    struct log_position position;
+    (void)arg;
+    (void)tag;
+    if (lapse_is_ok(replica_append_noop(node->replica, &position, NULL))) {
+        sim_trace(node->sim, node->id, "no-op", position.index, 0, 0);
+    }
+}
+
+/* Makes each leader append an entry, and returns the highest commit index among the nodes outside the set `faulty`. */
+static uint64_t probe_commits(struct sim *sim, uint32_t faulty)
+{
+    uint64_t commit = 0;
+    for (uint32_t i = 0; i < sim->n_nodes; i++) {
+        struct replica_status status;
+        if (node_call(sim->nodes[i], append_noop, NULL, 0) && (faulty & 1u << i) == 0) {
+            replica_get_status(sim->nodes[i]->replica, &status);
+            commit = max_u64(commit, status.commit_index);
+        }
+    }
+    return commit;
+}
+
+/* Replaces all faults with persistent faults of a minority. The other nodes must then commit entries (G11). */
+static void run_with_faulty_minority(struct sim *sim)
+{
+    /* Begin during a change of the members, if one occurs soon. */
+    const int64_t latest_us = sim->now_us + (sim->profile->weights[FAULT_MEMBERS] != 0 ? 3 * SIM_SECOND : 0);
+    for (const uint64_t n = sim->member_changes; sim->member_changes == n && !sim->failed && sim->now_us < latest_us;) {
+        run_until(sim, sim->now_us + SIM_MILLISECOND / 2);
+    }
+    const uint32_t faulty = chaos_fail_minority(sim->chaos);
+    const int64_t gap_us = PROGRESS_US + PROGRESS_TIMEOUTS * sim->profile->election_timeout_ms * SIM_MILLISECOND;
+    const int64_t until_us = sim->now_us + gap_us + 2 * SIM_SECOND;
+    int64_t progress_us = sim->now_us;
+    for (uint64_t commit = probe_commits(sim, faulty); faulty != 0 && !sim->failed && sim->now_us < until_us;) {
+        run_until(sim, sim->now_us + 100 * SIM_MILLISECOND);
+        const uint64_t latest = probe_commits(sim, faulty);
+        progress_us = latest > commit ? sim->now_us : progress_us;
+        commit = max_u64(commit, latest);
+        if (sim->now_us - progress_us > gap_us) {
+            const struct sim_node *leader = nodes_leader(sim);
+            sim_fail(sim, "liveness", "nothing is committed for %" PRId64 " ms, although a majority works, and %s",
+                     gap_us / SIM_MILLISECOND,
+                     leader == NULL       ? "there is no leader"
+                     : leader->disk_hangs ? "the leader's disk hangs"
+                                          : "there is a leader");
+        }
+    }
+}
+
 static void run_recovery(struct sim *sim)
 {
     sim_trace(sim, 0, "heal", 0, 0, 0);
-    int64_t far_us = FAR_DELAYS * sim->distance_us;
+    /* Between regions, the election timeout is 20 one-way delays. A configured timeout needs the same extra time. */
+    const int64_t slower_ms = max_i64((int64_t)sim->profile->election_timeout_ms - 150, 0);
+    int64_t far_us = FAR_DELAYS * (sim->distance_us + slower_ms * SIM_MILLISECOND / 20);
     int64_t until_us = sim->now_us + RECOVERY_US + far_us;
     int64_t settled_us = sim->now_us + SETTLE_US;
     chaos_heal(sim->chaos);
@@ -258,10 +315,10 @@ static void run_restore(struct sim *sim)
 
 static void draw_world(struct sim *sim, const struct sim_options *options)
 {
-    sim->profile = profile_at(sim_below(sim, profile_count()));
-    if (options->profile != NULL) {
-        sim->profile = options->profile;
-    }
+    const struct profile *chosen = profile_at(sim_below(sim, profile_count()));
+    sim->drawn = *(options->profile != NULL ? options->profile : chosen);
+    sim->profile = &sim->drawn;
+    profile_draw(sim, &sim->drawn);
     uint64_t size = sim_below(sim, 100);
     sim->quiet_at_us = sim->profile->fault_gap_us == 0 ? FIRST_LEADER_US : INT64_MAX;
     sim->n_voters = sim->profile->newcomers > 0 ? 3 : size < 4 ? 1 : size < 80 ? 3 : 5;
@@ -269,6 +326,10 @@ static void draw_world(struct sim *sim, const struct sim_options *options)
         sim->n_voters = sim->profile->voters;
     }
     sim->n_nodes = sim->n_voters + sim->profile->newcomers;
+    sim->n_voters_min = sim->profile->voters_min != 0 ? sim->profile->voters_min : sim->n_voters;
+    sim_trace(sim, 0, "nodes-voters", sim->n_nodes, sim->n_voters, sim->n_voters_min);
+    sim_trace(sim, 0, "timers", sim->profile->election_timeout_ms, sim->profile->heartbeat_ms,
+              (uint64_t)sim->profile->fault_length_us / 1000);
     sim->oracle = oracle_new(sim);
     nodes_new(sim);
     sim->regions = regions_new(sim);
@@ -335,6 +396,9 @@ void sim_run(const struct sim_options *options, struct sim_result *result)
         node_start(sim.nodes[i]);
     }
     run_until(&sim, length_us);
+    if (!sim.failed && sim.profile->is_drawn && sim_chance(&sim, 700000)) {
+        run_with_faulty_minority(&sim);
+    }
     if (!sim.failed && !sim.has_diverged) {
         run_recovery(&sim);
     }

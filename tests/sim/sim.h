@@ -74,14 +74,16 @@ struct sim_options {
 
 struct sim {
     uint64_t seed;
-    const struct profile *profile;
+    const struct profile *profile; /* Points to `drawn`. */
+    struct profile drawn;
     enum sim_break broken;
     struct prng prng;
     struct events events;
     int64_t now_us;
 
     uint32_t n_nodes;
-    uint32_t n_voters; /* Initial and minimum number of voters; they are the first entries of `nodes`. */
+    uint32_t n_voters;     /* Initial number of voters; they are the first entries of `nodes`. */
+    uint32_t n_voters_min; /* No configuration has fewer voters. */
     struct sim_node *nodes[SIM_NODES_MAX];
     struct regions *regions;
     int64_t distance_us; /* Longest one-way delay between two nodes; 0 for a single site. */
@@ -100,6 +102,8 @@ struct sim {
     /* Time from which any delay is a failure, because there are no faults and there has been a leader for some time. */
     int64_t quiet_at_us;
     uint64_t n_events, early_elections, wrong_hints;
+    int64_t longest_pause_us; /* The longest time for which a process has been paused so far. */
+    uint64_t member_changes;  /* Number of configurations that ready leaders have appended or committed. */
     bool raises_level; /* An operator has requested the new feature level, so no node still runs the old release. */
 
     bool failed;

@@ -29,7 +29,7 @@
 #define VAGUE_MS 200
 /* After cluster time was lost, a new leader with an imprecise estimate continues from its upper bound, so it may be
  * ahead but never behind. The bounds differ by the delay of frames in a paused process or a cut link. That delay is at
- * most the longest fault, which is this multiple of the mean (sim_around). */
+ * most the longest fault, which is this multiple of the mean (sim_around), or a longer pause of all nodes. */
 #define MAX_DELAY_FACTOR 8
 /* Time for which the nodes must agree on cluster time, after it was lost, before the checks resume. By then,
  * partitioned nodes with a better estimate have rejoined and adopted the new time. */
@@ -67,7 +67,7 @@ static bool majority_knows(const struct sim *sim, bool *agree)
         vague += estimate_ms != INT64_MAX && estimate_ms > best_ms + VAGUE_MS;
     }
     *agree = vague == 0;
-    return 2 * (ignorant + vague) < sim->n_voters;
+    return 2 * (ignorant + vague) < sim->n_voters_min;
 }
 
 void clock_model_recount(struct clock_model *model)
@@ -157,7 +157,7 @@ static void check_against_wall_clocks(struct clock_model *model, int64_t time_ms
     int64_t slack_ms = max_i64(SLACK_MS, model->first_us / 1000);
     int64_t bound = profile->wall_skew_ms + drift_of(model, model->sim->now_us) + slack_ms + estimated_ms;
     if (model->lost_us != 0) {
-        bound += MAX_DELAY_FACTOR * profile->fault_length_us / 1000;
+        bound += max_i64(MAX_DELAY_FACTOR * profile->fault_length_us, model->sim->longest_pause_us) / 1000;
     }
     if (time_ms > truth_ms + bound) {
         sim_fail(model->sim, "G3", "cluster time is %" PRId64 " ms ahead of every wall clock", time_ms - truth_ms);
