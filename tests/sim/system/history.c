@@ -10,6 +10,7 @@
 #include "node/audit/audit_feed.h"
 #include "node/points/leases.h"
 #include "proto/command/levels.h"
+#include "tests/sim/system/ageing.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
@@ -194,7 +195,7 @@ static void forget_expiry_without_cache(struct random_id instance)
 static void check_first_lease(const struct point *point)
 {
     const struct recorded_event *activation = &history.events[point->activation_revision];
-    const int64_t active_us = sim_now_us() - activation->applied_us;
+    const int64_t active_us = sim_now_us() - activation->applied_us + ageing_skipped_since(activation->applied_us);
     if (activation->type == STORE_EVENT_POINT_ACTIVATED && active_us < point->lease_ms * 950ll)
         oracle_report(AVAILABLE, "%.*s is deregistered %" PRId64 " ms after its activation", (int)point->id.len,
                       (const char *)point->id.data, active_us / MILLISECOND);
