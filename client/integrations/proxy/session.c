@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/log.h"
 #include "base/minmax.h"
 #include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/session_internal.h"
@@ -115,8 +116,10 @@ static void on_client_closed(struct stream *client, const struct lapse_error *ca
 {
     struct proxy_session *session = client->owner;
     struct buf terminate;
-    (void)cause;
     session->client = NULL;
+    /* Any peer can cause this line, and so can a proxy that lacks CPU time. */
+    if (session->state < SESSION_LOGIN && cause != NULL && cause->code == LAPSE_DEADLINE_EXCEEDED)
+        log_debug("a connection timed out before its login", LOG_STR("error", cause->message));
     if (session->state == SESSION_OPEN) {
         buf_init(&terminate, 16);
         session_finish(session);
