@@ -158,6 +158,14 @@ static lapse_result begin_guard_session(struct local_session *session, struct la
                                      &session->guarded, error);
 }
 
+static void rewrite_record(const struct local_session *session)
+{
+    struct lapse_error error;
+    if (!lapse_is_ok(local_record_write(session->owner->directory, &session->record, &error)))
+        log_warn("cannot update a session's record file; the previous version remains",
+                 LOG_STR("session", session->record.id), LOG_STR("error", error.message));
+}
+
 /* Gives `record` its ID and its cgroup, and starts a session with a copy of it. Takes ownership of `client`. */
 static lapse_result start_session(struct local_sessions *sessions, struct local_record *record,
                                   const struct process_handle *client, struct lapse_error *error)
@@ -177,6 +185,11 @@ static lapse_result start_session(struct local_sessions *sessions, struct local_
             lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant became invalid while the session was starting: %s",
                        reason_text(decision.verdict));
     if (lapse_is_ok(result)) {
+        if (strcmp(record->grant, decision.grant) != 0) { /* The check's grant has ended meanwhile. */
+            memcpy(record->grant, decision.grant, sizeof record->grant);
+            memcpy(session->record.grant, decision.grant, sizeof record->grant);
+            rewrite_record(session);
+        }
         add_session(session);
         return result;
     }
@@ -258,14 +271,6 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
 }
 
 /* --- Closing ------------------------------------------------------------------------------------------------------ */
-
-static void rewrite_record(const struct local_session *session)
-{
-    struct lapse_error error;
-    if (!lapse_is_ok(local_record_write(session->owner->directory, &session->record, &error)))
-        log_warn("cannot update a session's record file; the previous version remains",
-                 LOG_STR("session", session->record.id), LOG_STR("error", error.message));
-}
 
 /* Determines the cgroup to which a later PAM module has moved the client. The client must be alive. */
 static void follow_cgroup(struct local_session *session)

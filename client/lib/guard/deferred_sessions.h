@@ -7,7 +7,10 @@
 
 /* Like lapse_guard_session_begin, but records the session only if it is still open after `delay_ms`, if its termination
  * starts, or if it is closed with a failure. The record has the session's real start time. A delay of 0 records it
- * at once. All other delays that are used with one guard should be equal, because sessions become due in order. */
+ * at once. All other delays that are used with one guard should be equal, because sessions become due in order.
+ *
+ * If `options->grant` has ended since the caller's check, a session that is not pinned starts under any grant that
+ * allows the query without a use. `decision` names that grant. */
 lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                           uint32_t delay_ms, struct lapse_guard_decision *decision,
                                           struct lapse_guard_session **session,

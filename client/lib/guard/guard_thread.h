@@ -38,7 +38,8 @@ lapse_result guard_open_with_traits(const struct lapse_guard_options *options, s
  * Further calls have no effect. Call it on the thread that closes the guard. */
 void guard_register(struct lapse_guard *guard);
 /* Like lapse_guard_session_begin. With `options->adopts`, the session is terminated by each lifted lock that was set
- * after `admitted`. If that position is unknown, the option `history` takes its place. */
+ * after `admitted`. If that position is unknown, the option `history` takes its place. Without `adopts`, an ended
+ * `options->grant` is replaced as in guard_session_begin_deferred. */
 lapse_result guard_session_begin_since(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                        struct guard_position admitted, struct lapse_guard_decision *decision,
                                        struct lapse_guard_session **session, struct lapse_error *error) LAPSE_MUST_USE;

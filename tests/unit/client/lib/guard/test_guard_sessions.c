@@ -207,6 +207,33 @@ static struct lapse_guard_session *start_deferred(struct fixture *f, uint32_t de
     return session;
 }
 
+Test(guard_sessions, G11_a_session_starts_under_another_grant_if_that_of_its_check_has_ended)
+{
+    struct fixture f;
+    struct lapse_guard_decision checked, decision;
+    struct lapse_guard_session *session;
+    begin(&f);
+    struct lapse_guard_session_options options = {
+        .query = {.subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read"},
+        .grant = checked.grant,
+        .data = &f.seen};
+    expect(lapse_guard_check(f.guard, &options.query, &checked));
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .max_uses = 1});
+    wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_EXPIRED}));
+    expect(lapse_is_ok(guard_session_begin_deferred(f.guard, &options, 0, &decision, &session, NULL)));
+    expect_null(session, "the other grant requires a use");
+
+    wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){.number = 3, .state = GRANT_ACTIVE}));
+    expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL)));
+    expect_null(session, "the public function requires the named grant");
+    expect(lapse_is_ok(guard_session_begin_deferred(f.guard, &options, 0, &decision, &session, NULL)));
+    expect(session != NULL && strcmp(decision.grant, checked.grant) != 0);
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 3, .state = GRANT_REVOKED});
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    lapse_guard_session_close(session, NULL);
+    end(&f);
+}
+
 Test(guard_sessions, G9_a_deferred_session_is_recorded_only_on_request_or_if_it_is_terminated)
 {
     enum { HOUR_MS = 3600000 };
