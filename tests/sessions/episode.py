@@ -425,7 +425,10 @@ class Episode:
         first.leave()
         second = self.open(type(first), first.point, first.source)
         second.requests += first.requests
-        self.step_send(other, second, "download")
+        request = self.step_send(other, second, "download")
+        if self.chance(0.3) and not self.is_bystander:
+            self.step_pause()
+            self.step_revoke(self.find_grant(request.grant_id))
 
     def step_wait_for_deadline(self):
         """Sends requests around the next deadline."""
@@ -464,17 +467,22 @@ class Episode:
         self.note(text + (f": {output.strip()[-1500:]}" if code else ""), returned)
         if code == 0:
             ending.done = returned
-        elif code not in codes and self.check_failure(ending, f"lapse {name} has exited with {code}"):
-            if barrier := re.search(r"lapse barrier (\d+)", output):
-                self.wait_for_barrier(ending, barrier[1])
+        elif code in codes or self.is_ended_grant(output, code, ending):
+            pass
+        elif not self.site.excuses_command(ending.began, returned):
+            self.failures.append(f"lapse {name} has exited with {code}, although all agents were healthy")
+        elif barrier := re.search(r"lapse barrier (\d+)", output):
+            self.wait_for_barrier(ending, barrier[1])
         return ending, output
 
-    def check_failure(self, ending, text):
-        """Returns whether a disturbance explains the failure of a command, and otherwise records a violation."""
-        is_excused = self.site.excuses_command(ending.began, time.monotonic())
-        if not is_excused:
-            self.failures.append(f"{text}, although all agents were healthy")
-        return is_excused
+    def is_ended_grant(self, output, code, ending):
+        """Returns whether a revocation has correctly reported a grant that had already ended. It then does not wait for
+        a session that is still listed, or for the exposure of a restarting agent (lapse help revoke)."""
+        if "cannot REVOKE" not in output:
+            return False
+        return code in (REJECTED, PARTIAL, TIMED_OUT) or self.site.is_disturbed(
+            ending.began, ending.returned, "is_restart"
+        )
 
     def run_and_observe(self, *arguments):
         """Checks the sockets immediately after the command, because G5 allows no delay."""
@@ -495,14 +503,17 @@ class Episode:
             self.note(f"lapse barrier {barrier} exits with 0")
             self.poll()
 
-    def step_revoke(self):
-        grant = self.pick_grant()
+    def step_revoke(self, grant=None):
+        """Usually revokes the grant of an open stream."""
+        streams = [each for each in self.model.requests if each.grant_id and each.interrupted == NEVER]
+        if grant is None:
+            grant = (
+                self.find_grant(self.random.choice(streams).grant_id)
+                if streams and self.chance(0.7)
+                else self.pick_grant()
+            )
         ends = self.series_of(grant) + self.select(lambda each: each.task is grant)
-        # If the grant has already ended, the command exits with 4 while a session is still listed (lapse help revoke).
-        codes = REJECTED, PARTIAL, TIMED_OUT
-        ending, output = self.run("revoke", grant.id, "--reason", "incident", ends=ends, target=grant, codes=codes)
-        if ending.done == NEVER and "cannot REVOKE" not in output:
-            self.check_failure(ending, f"the revocation of the active grant {grant.name} has failed")
+        self.run("revoke", grant.id, "--reason", "incident", ends=ends, target=grant)
 
     def step_revoke_by_filter(self):
         grant = self.pick_grant()
@@ -653,7 +664,8 @@ class Episode:
             self.site.cover(f"requests at {request.point.name}", f"{request.connection.protocol} {request.kind}")
             if request.is_stream and request.interrupted < request.connection.left_at:
                 cause = self.model.find_cause(request)
-                self.note(f"{name} is closed; possible cause: {cause}", request.interrupted)
+                what = "connection" if request.connection.is_closed else "response"
+                self.note(f"{name} has lost its {what}; possible cause: {cause}", request.interrupted)
                 self.site.cover(f"causes at {request.point.name}", cause)
                 self.site.cover("options of closed streams", *(grant.options if grant else ()))
             if request.is_stream and grant:

@@ -130,8 +130,13 @@ class Site:
 
     def excuses_command(self, began, returned):
         """Returns whether a command may fail in this interval. It waits for a restarting agent for a limited time."""
-        kinds = ["is_outage", "is_restart"] if returned - began >= RESTART_PAUSE_S else ["is_outage"]
-        return any(find_overlap(point.disturbances, began, returned, kind) for point in self.points for kind in kinds)
+        has_waited = returned - began >= RESTART_PAUSE_S
+        return self.is_disturbed(began, returned, "is_outage") or (
+            has_waited and self.is_disturbed(began, returned, "is_restart")
+        )
+
+    def is_disturbed(self, start, end, attribute):
+        return any(find_overlap(point.disturbances, start, end, attribute) for point in self.points)
 
     def wait_for_barrier(self):
         """Waits until all enforcement points have acted on everything that has happened so far."""

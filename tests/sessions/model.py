@@ -285,8 +285,9 @@ class Model:
             and each.grant_id in (None, grant.id)
             and self.allows(grant, each)
         ]
+        reserved = sum(each.point.use_batch_size for each in (request, *others))
         is_shared = grant.task or any(each.parent is grant for each in self.grants)
-        return grant.max_uses and (is_shared or sum(each.point.use_batch_size for each in others) >= grant.max_uses - 1)
+        return grant.max_uses and (is_shared or reserved >= grant.max_uses)
 
     def has_last_use(self, request, grant):
         earlier = [each for each in self.requests if each.grant_id == grant.id and each.admitted < request.sent]
@@ -347,6 +348,14 @@ class Model:
             return "lock resource"
         return None
 
+    def may_end_between(self, grant, request, start, end):
+        """Returns whether the request's enforcement point may have learned of the grant's end between the two times."""
+        intervals = []
+        for each in grant.lineage():
+            intervals += [self.find_expiry(each), (each.exhausted_from, each.exhausted_by)]
+            intervals += [(ending.began, ending.returned) for ending in each.endings]
+        return any(first < end and start < self.barriers.settled(last, request.point) for first, last in intervals)
+
     def must_admit(self, request):
         """Returns whether a grant has allowed the request from its sending until its denial."""
         time = request.denied
@@ -355,19 +364,17 @@ class Model:
         )
         if is_paused or self.is_disturbed(request, request.sent, time, "is_outage"):
             return False
-        # A request that a revocation overtakes does not continue under another grant (G5).
-        endings = [ending for grant in self.find_grants(request) for each in grant.lineage() for ending in each.endings]
-        if any(
-            each.began < time and request.sent < self.barriers.settled(each.returned, request.point) for each in endings
-        ):
-            return False
+        # If the check's grant ends before the session has started, only a grant without a use limit can replace it.
+        grants = self.find_grants(request)
+        if any(self.may_end_between(grant, request, request.sent, time) for grant in grants):
+            grants = [each for each in grants if not each.max_uses]
         return any(
             self.barriers.settled(grant.token_by if request.token_of else 0, request.point) < request.sent
             and self.barriers.settled(grant.active_by, request.point) < request.sent
             and time < self.find_expiry(grant)[0]
             and not self.find_revocation(grant, request, time)
             and not self.may_lack_uses(grant, request, time)
-            for grant in self.find_grants(request)
+            for grant in grants
         )
 
     # --- The verdict --------------------------------------------------------------------------------------------------

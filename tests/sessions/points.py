@@ -13,7 +13,7 @@ from tests.support import reverse_proxies
 from tests.support.agent import Agent
 from tests.support.harness import BUILD, eventually, free_ports
 from tests.support.proxies import Process, fetch, replace
-from tests.support.subscriber import GatedLink
+from tests.support.subscriber import GatedLink, Link
 
 SERVERS = pathlib.Path(__file__).with_name("servers.py")
 MAP = """
@@ -30,7 +30,7 @@ class DistantLink(GatedLink):
     ONE_WAY_S = 0.015
 
 
-class LateLink(GatedLink):
+class LateLink(Link):
     """Delays a check, as a busy worker of the proxy does."""
 
     ONE_WAY_S = 0.06
@@ -184,7 +184,8 @@ class Nginx(ReverseProxy):
             "$ssl_client_escaped_cert;": "$http_x_certificate; proxy_set_header Authorization $http_authorization;",
             "upstream lapse_agent {": f"upstream lapse_agent_late {{ server {late.endpoint}; keepalive 8; }}\n"
             "upstream lapse_agent {",
-            "http://lapse_agent/auth": "http://lapse_agent$http_x_check/auth",
+            # A busy worker also does not notice that the client has disconnected.
+            "http://lapse_agent/auth;": "http://lapse_agent$http_x_check/auth; proxy_ignore_client_abort on;",
         }
         return super().create_server(application_port)
 

@@ -81,8 +81,8 @@ def set_reset_on_close(connection, is_enabled):
 
 
 def relay_in_session(client, head, application_port):
-    """Copies data in both directions until one side closes. If this process is killed, the kernel discards the data
-    that the client has not received."""
+    """Copies data in both directions until one side closes. Unless the response is complete, the kernel then discards
+    the data that the client has not received, also if this process is killed."""
     upstream = socket.create_connection(("127.0.0.1", application_port))
     upstream.sendall(head)
     set_reset_on_close(client, True)
@@ -97,9 +97,9 @@ def relay_in_session(client, head, application_port):
         client.setblocking(False), upstream.setblocking(False)
         tasks = [asyncio.create_task(copy(*pair)) for pair in ((client, upstream), (upstream, client))]
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        set_reset_on_close(client, tasks[0].done())
 
     asyncio.run(copy_both())
-    set_reset_on_close(client, False)
 
 
 def serve_pam_client(pam, client, application_port, directory):

@@ -12,6 +12,7 @@ A stream consists of records "<TIME>", each with the time of its creation."""
 import asyncio
 import contextlib
 import re
+import select
 import socket
 import struct
 import threading
@@ -32,8 +33,8 @@ HOST = "wiki.example"
 WINDOW = 1 << 30
 
 NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
-# A socket in the states FIN_WAIT2, TIME_WAIT, CLOSE and LISTEN has no more data for the client.
-CLOSED_STATES = 5, 6, 7, 10
+SYN_RECV, FIN_WAIT2, TIME_WAIT, CLOSE, LISTEN = 3, 5, 6, 7, 10
+CLOSED_STATES = FIN_WAIT2, TIME_WAIT, CLOSE, LISTEN  # Such a socket has no more data for the client.
 
 
 def create_record():
@@ -76,16 +77,16 @@ class Application:
                     await asyncio.sleep(RECORD_INTERVAL_S)
 
 
-def find_server_socket(port, client):
-    """Returns the cookie of the server's socket for this client if that socket is open, and otherwise None. A client
-    that does not read can miss a reset, so this function queries the kernel; see sock_diag(7)."""
+def find_server_state(port, client):
+    """Returns the TCP state of the server's socket for this client. A client that does not read can miss a reset, so
+    this function queries the kernel; see sock_diag(7)."""
     with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, NETLINK_SOCK_DIAG) as diag:
         header = struct.pack("IHHII", 72, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, 0, 0)
         family = struct.pack("BBxxi", socket.AF_INET, socket.IPPROTO_TCP, -1)
         addresses = socket.inet_aton("127.0.0.1"), socket.inet_aton(client[0])
         diag.send(header + family + struct.pack(">HH16s16sIq", port, client[1], *addresses, 0, -1))
         response = diag.recv(4096)
-    return response[60:68] if response[4] == SOCK_DIAG_BY_FAMILY and response[17] not in CLOSED_STATES else None
+    return response[17] if response[4] == SOCK_DIAG_BY_FAMILY else CLOSE
 
 
 class Connection:
@@ -108,7 +109,13 @@ class Connection:
         self.socket.bind(source)
         eventually(f"{point.name} accepts a client", lambda: self.socket.connect_ex(("127.0.0.1", port)) == 0)
         self.source = self.socket.getsockname()
-        self.cookie = find_server_socket(port, self.source)
+        eventually(f"{point.name} has completed the handshake", self.has_handshake, pause_s=0.001)
+
+    def has_handshake(self):
+        """The server's socket can appear after connect() has returned."""
+        hangups = select.poll()
+        hangups.register(self.socket, select.POLLRDHUP)
+        return find_server_state(self.port, self.source) not in (SYN_RECV, CLOSE, LISTEN) or hangups.poll(0)
 
     def is_usable(self):
         return not self.is_closed and self.left_at == NEVER and self.is_reading
@@ -131,7 +138,7 @@ class Connection:
             if self.is_closed or self.socket.fileno() < 0:
                 return
             now = time.monotonic()
-            if self.cookie and find_server_socket(self.port, self.source) == self.cookie:
+            if find_server_state(self.port, self.source) not in CLOSED_STATES:
                 self.open_at = now
             else:
                 self.is_closed = True

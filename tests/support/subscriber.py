@@ -116,6 +116,8 @@ class Link:
 class GatedLink(Link):
     """Delivers no data while `forwards` is clear, and none on new connections while `connects` is clear."""
 
+    ONE_WAY_S = 0
+
     def __init__(self, node):
         self.forwards, self.connects = threading.Event(), threading.Event()
         self.heal()
@@ -127,7 +129,8 @@ class GatedLink(Link):
 
     def send(self, chunks, target, is_limited):
         self.connects.wait()
-        for _, data in iter(chunks.get, None):
+        for due, data in iter(chunks.get, None):
+            time.sleep(max(0, due - time.monotonic()))
             self.forwards.wait()
             target.sendall(data)
         target.shutdown(socket.SHUT_RDWR)
