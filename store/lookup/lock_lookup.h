@@ -33,5 +33,8 @@ lapse_result locks_refuse(const struct object *lock, enum lapse_code code, struc
 lapse_result locks_permit(struct apply *apply, struct slice principal, struct slice resource) LAPSE_MUST_USE;
 /* Calls locks_permit() for the subject and the resource of the grant in `slot`. */
 lapse_result locks_permit_grant(struct apply *apply, uint32_t slot) LAPSE_MUST_USE;
+/* Like locks_permit_grant(), but from level 6 it ignores a lock on only a part of the grant's subtree. A use does not
+ * name its resource, so the enforcement point applies such a lock. */
+lapse_result locks_permit_use(struct apply *apply, uint32_t slot) LAPSE_MUST_USE;
 
 #endif

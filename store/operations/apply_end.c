@@ -52,7 +52,7 @@ lapse_result apply_use(struct apply *apply)
     struct grant terms;
     lapse_result result = apply_find(apply, &slot, &transition);
     if (lapse_is_ok(result))
-        result = locks_permit_grant(apply, slot);
+        result = locks_permit_use(apply, slot);
     if (!lapse_is_ok(result))
         return result;
     slot_read_shared(apply->store, slot, &terms);
