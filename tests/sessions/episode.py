@@ -55,17 +55,19 @@ class Episode:
         self.random, self.began = random.Random(f"{site.seed}/{number}"), time.monotonic()
         self.model, self.connections, self.notes, self.failures = Model(site.barriers), [], [], []
         self.grants, self.pending = self.model.grants, []
-        self.observed_at = self.began  # When the episode has last listed its exhausted grants.
+        self.counted, self.observed_at = [], self.began  # The live counted grants, and when they were last read.
         self.parent = None  # The parent of the grant that is being requested.
         self.root, self.network = f"web/{self.name}", f"127.{1 + name // 250 % 250}.{name % 250}"
         self.is_bystander = number % BYSTANDER_EVERY == 0
-        self.has_task, logs_in = self.chance(0.12), self.chance(0.3)
+        self.has_task = self.chance(0.12)
         # Each episode omits some options and prefers others, which reaches more combinations than one distribution.
         self.probabilities = {
             option: 0 if self.is_bystander else self.random.choice([0, usual, usual, 0.8])
             for option, (usual, _) in generators.OPTIONS.items()
         }
-        self.users = {user.name: user for user in (User(site, f"{self.name}a", logs_in), User(site, f"{self.name}b"))}
+        # A grant for another user stays pending until that user has logged in.
+        logins = {"a": self.chance(0.3), "b": self.probabilities["for_other"] > 0 and self.chance(0.8)}
+        self.users = {self.name + each: User(site, self.name + each, logs_in) for each, logs_in in logins.items()}
         self.cluster.lapse("operator", "policy", "apply", self.write_policy("*"), "--until", "committed")
 
     def chance(self, probability):
@@ -131,7 +133,7 @@ class Episode:
         request.task_id = next((each.task.id for each in self.list_live_grants() if each.task), "")
 
     def add_scheduled(self, request):
-        request.not_before_ms = self.site.now_ms() + 700
+        request.not_before_ms, request.break_glass = self.site.now_ms() + 700, False
 
     def add_derived(self, request):
         parent = self.parent
@@ -232,6 +234,8 @@ class Episode:
             at + (deadline_ms - response.time_ms) / 1000 for at in (began, returned)
         )
         self.note(f"{grant.name} is active from {self.format(grant.active_by)} to {self.format(grant.deadline_by)}")
+        if grant.max_uses:
+            self.counted.append(grant)
         if "token" in grant.options:
             token, user = f"lps_{secrets.token_urlsafe(32)}", self.users[grant.requester]
             fields = {"grant_id": grant.id, "token_sha256": hashlib.sha256(token.encode()).digest()}
@@ -239,15 +243,14 @@ class Episode:
                 grant.token, grant.token_by, grant.token_certificate = token, time.monotonic(), user.certificate
 
     def observe_exhaustions(self):
-        if not any(each.max_uses and each.exhausted_by == NEVER for each in self.grants):
-            return
-        began = time.monotonic()
-        request = message("Grants", "List")(filter={"resource": f"{self.root}/*", "states": ["EXHAUSTED"]})
-        response = self.site.call("operator", "List", request)
-        for got in response.grants:
-            if (grant := self.find_grant(got.id)).exhausted_by == NEVER:
+        began, states = time.monotonic(), messages("grant")
+        for grant in self.counted.copy():
+            state = self.site.call("operator", "Get", message("Grants", "Get")(grant_id=grant.id)).grant.state
+            if state == states.EXHAUSTED:
                 grant.exhausted_from, grant.exhausted_by = self.observed_at, time.monotonic()
                 self.note(f"{grant.name} is exhausted")
+            if state not in (states.APPROVED, states.ACTIVE):
+                self.counted.remove(grant)
         self.observed_at = began
 
     def step_request_grant(self, add=frozenset(), omit=frozenset()):

@@ -4,7 +4,6 @@ before. docs/internals/testing.md#random-sessions describes the test. It require
 import argparse
 import collections
 import concurrent.futures
-import contextlib
 import itertools
 import os
 import random
@@ -47,7 +46,8 @@ class Nodes:
         self.cluster, self.disturbances, self.failed = cluster, [], None
 
     def disturb(self, name, choices):
-        node = self.cluster.leader() if choices.random() < 0.6 else choices.choice(self.cluster.nodes)
+        leaders = [each for each in self.cluster.nodes if each.metric("lapse_is_leader")]
+        node = choices.choice(leaders if leaders and choices.random() < 0.6 else self.cluster.nodes)
         self.disturbances.append(disturbance := Disturbance(name=f"{name} node {node.id}", began=time.monotonic()))
         self.failed = node
         if name == "transfer":
@@ -111,20 +111,26 @@ class Site:
                     raise
                 time.sleep(0.05)
 
+    def list_records(self, method, field):
+        """Returns the first page of a list of the service Enforcement."""
+        return getattr(self.call("operator", method, message("Enforcement", method)(), "Enforcement"), field)
+
     def close_channels(self, credentials):
         with self.lock:
             for node in self.cluster.nodes:
                 self.cluster.renew(credentials, node)
 
     def log_in(self, person):
-        """Logs the person in. The login is repeated if its node fails meanwhile."""
+        """Logs the person in. The login is repeated while the person is locked, or if its node fails."""
 
         def attempt():
-            node = self.pick_node()
-            with contextlib.suppress(AssertionError if self.options.faults else ()):
-                person.log_in("--issuer", "corp", port=self.cluster.login_ports[node.id - 1])
+            try:
+                person.log_in("--issuer", "corp", port=self.cluster.login_ports[self.pick_node().id - 1])
                 return True
-            return False
+            except AssertionError as error:
+                if not self.options.faults and "is locked" not in str(error):
+                    raise
+                return False
 
         eventually(f"{person.name} has logged in", attempt)
 

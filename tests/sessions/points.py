@@ -47,7 +47,7 @@ class Point:
     closing_disturbances = ()
 
     def __init__(self, site, name, is_distant=False):
-        self.cluster, self.name, self.lease_s, self.disturbances = site.cluster, name, site.lease_s, []
+        self.site, self.cluster, self.name, self.disturbances = site, site.cluster, name, []
         self.use_batch_size = 2 if is_distant else 1
         self.links = [DistantLink(node) for node in self.cluster.nodes if is_distant]
         self.agent = Agent(
@@ -56,7 +56,7 @@ class Point:
             self.links or self.cluster.nodes,
             stores_state=True,
             settings="discover-endpoints = no" if is_distant else "",
-            point=f"lease-ms = {self.lease_s * 1000}\nuse-batch-size = {self.use_batch_size}\n{self.settings}",
+            point=f"lease-ms = {self.site.lease_s * 1000}\nuse-batch-size = {self.use_batch_size}\n{self.settings}",
             scope="web/*",
         )
         self.config = self.cluster.dir / f"{name}.conf"
@@ -76,8 +76,13 @@ class Point:
 
     def wait_healthy(self):
         eventually(f"{self.name} serves", self.is_serving)
-        self.cluster.wait_replaced(self.name)
-        eventually(f"{self.name} has no exposure", lambda: not self.cluster.exposures(self.name))
+
+        def count(method, field, name_field):
+            return sum(getattr(each, name_field) == self.name for each in self.site.list_records(method, field))
+
+        # The cluster opens the exposures of an earlier instance only when it removes that instance.
+        eventually(f"{self.name} has one instance", lambda: count("ListPoints", "points", "id") == 1)
+        eventually(f"{self.name} has no exposure", lambda: count("ListExposures", "exposures", "point") == 0)
 
     # --- Operations, during which the enforcement point is healthy ----------------------------------------------------
 
@@ -119,7 +124,7 @@ class Point:
     def partition(self, _):
         for link in self.links:
             link.forwards.clear(), link.connects.clear()
-        time.sleep(self.lease_s + 1 if self.links else 0)
+        time.sleep(self.site.lease_s + 1 if self.links else 0)
         for link in self.links:
             link.heal()
 
