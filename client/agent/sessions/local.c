@@ -140,6 +140,7 @@ static void begin_session(struct local_client *client, const struct local_reques
         refuse_session(client, request, response, &error);
         return;
     }
+    memcpy(response->decision.grant, begun.grant, sizeof begun.grant);
     /* The check in PAM's account phase counted a use of the grant that it found. If the session runs under another
      * grant, record a use of that grant too. */
     if (request->check.is_repeated && strcmp(response->decision.grant, request->grant) != 0)

@@ -145,13 +145,14 @@ static lapse_result open_client(struct local_sessions *sessions, const struct lo
 }
 
 /* Begins the guard's session. If `guarded` stays NULL, `decision` has the reason. */
-static lapse_result begin_guard_session(struct local_session *session, struct lapse_guard_decision *decision,
-                                        struct lapse_error *error)
+static lapse_result begin_guard_session(struct local_session *session, bool is_pinned,
+                                        struct lapse_guard_decision *decision, struct lapse_error *error)
 {
     const struct lapse_guard_session_options options = {.query = agent_query_of(&session->record.check),
                                                         .grant = session->record.grant,
                                                         .description = session->record.description,
                                                         .data = session,
+                                                        .pinned = is_pinned,
                                                         .unrecorded = session->record.expected,
                                                         .adopts = session->phase == LOCAL_ADOPTED};
     return guard_session_begin_since(session->owner->guard, &options, session->record.admitted, decision,
@@ -168,7 +169,7 @@ static void rewrite_record(const struct local_session *session)
 
 /* Gives `record` its ID and its cgroup, and starts a session with a copy of it. Takes ownership of `client`. */
 static lapse_result start_session(struct local_sessions *sessions, struct local_record *record,
-                                  const struct process_handle *client, struct lapse_error *error)
+                                  const struct process_handle *client, bool is_pinned, struct lapse_error *error)
 {
     struct lapse_guard_decision decision;
     uint8_t random[(LOCAL_SESSION_ID_SIZE - 1) / 2];
@@ -179,7 +180,7 @@ static lapse_result start_session(struct local_sessions *sessions, struct local_
     struct local_session *session = session_new(sessions, record, client);
     lapse_result result = local_record_write(sessions->directory, record, error);
     if (lapse_is_ok(result))
-        result = begin_guard_session(session, &decision, error);
+        result = begin_guard_session(session, is_pinned, &decision, error);
     if (lapse_is_ok(result) && session->guarded == NULL)
         result =
             lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant became invalid while the session was starting: %s",
@@ -243,7 +244,7 @@ lapse_result local_session_expect(struct local_sessions *sessions, const struct 
     lapse_result result = check_capacity(sessions, record.check.subject, error);
     if (!lapse_is_ok(result) || !process_open(&record.client, &handle))
         return result;
-    result = start_session(sessions, &record, &handle, error);
+    result = start_session(sessions, &record, &handle, false, error);
     return result.code == LAPSE_RESOURCE_EXHAUSTED ? result : lapse_ok();
 }
 
@@ -258,12 +259,14 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
     if (!lapse_is_ok(result))
         return result;
     memcpy(record.description, request->description, sizeof record.description);
-    result = start_session(sessions, &record, &handle, error);
+    /* The record lacks the token, which is valid only for its own grant. */
+    result = start_session(sessions, &record, &handle, request->check.has_token, error);
     if (!lapse_is_ok(result))
         return result;
     for (struct local_session *expected; (expected = find_expected(sessions, &record.client, NULL)) != NULL;)
         remove_session(expected);
     memcpy(begun->id, record.id, sizeof begun->id);
+    memcpy(begun->grant, record.grant, sizeof begun->grant);
     begun->has_cgroup = record.cgroup.path[0] != '\0';
     log_info("session started", LOG_STR("session", record.id), LOG_STR("grant", record.grant), LOG_I64("pid", client),
              LOG_STR("description", record.description));
@@ -381,7 +384,7 @@ static void step_adopted(struct local_session *session)
 {
     struct lapse_error error;
     struct lapse_guard_decision decision;
-    if (!lapse_is_ok(begin_guard_session(session, &decision, &error)) || session->guarded == NULL)
+    if (!lapse_is_ok(begin_guard_session(session, false, &decision, &error)) || session->guarded == NULL)
         return;
     session->phase = LOCAL_OPEN;
     log_info("session resumed from the previous agent's record", LOG_STR("session", session->record.id),

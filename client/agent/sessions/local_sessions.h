@@ -71,6 +71,7 @@ struct local_record {
 
 struct local_begun {
     char id[LOCAL_SESSION_ID_SIZE]; /* The session's ID. */
+    char grant[LOCAL_GRANT_SIZE];   /* Differs from the check's grant if that has ended meanwhile. */
     bool has_cgroup;                /* If false, the client must adopt orphans. */
 };
 

@@ -151,7 +151,7 @@ static void process_terminations(struct mcp_core *core)
     for (struct ending *notice = STAILQ_FIRST(&endings), *next; notice != NULL; notice = next) {
         struct mcp_call *call = mcp_core_find_call(core, notice->serial);
         has_finished_call |= call == NULL;
-        /* Retaining a cancelled call lets the server's valid calls finish if its grant has only expired. */
+        /* A cancelled call is retained, so that the exit of its server decides its outcome. */
         if (call != NULL && call->state == CALL_CANCELLED && call->has_run)
             mcp_call_finish(call, LAPSE_TOOL_CALL_CANCEL_REQUESTED);
         else if (call != NULL)

@@ -19,6 +19,7 @@
 #include "base/minmax.h"
 #include "client/lib/guard/guard_internal.h"
 #include "client/lib/guard/limits.h"
+#include "proto/grant/patterns.h"
 #include "proto/grant/use.h"
 
 #define USE_TIMEOUT_DEFAULT_MS 10000
@@ -310,11 +311,13 @@ uint64_t guard_uses_settled(const struct lapse_guard *guard)
     return settled;
 }
 
-/* Returns whether the cluster would exhaust the grant, according to the cache. The store rejects that under a lock. */
+/* Returns whether the cluster may exhaust the grant, according to the cache. The store rejects that under a lock,
+ * unless the lock covers only a part of the grant's subtree. */
 static bool can_exhaust(const struct lapse_guard *guard, const struct guard_entry *entry)
 {
+    const struct slice resource = slice_of(entry->text + entry->subject_len, entry->resource_len);
     const struct grant_query query = {.subject = guard_entry_subject(entry),
-                                      .resource = slice_of(entry->text + entry->subject_len, entry->resource_len)};
+                                      .resource = pattern_is_prefix(resource) ? (struct slice){0} : resource};
     return entry->uses == entry->max_uses && !guard_is_locked(guard_view(guard), &query);
 }
 
