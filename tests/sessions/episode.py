@@ -15,7 +15,7 @@ import urllib.parse
 import grpc
 
 from tests.sessions import generators
-from tests.sessions.model import NEVER, Ending, Grant, Lock, Model, Request
+from tests.sessions.model import NEVER, TASK_USES, Ending, Grant, Lock, Model, Request
 from tests.sessions.traffic import Http1Connection, Http2Connection
 from tests.sessions.users import User
 from tests.support.harness import eventually, message, messages
@@ -83,7 +83,7 @@ class Episode:
         rule = {"requesters": [f"user:{name}" for name in self.users], "subjects": ["user:*"]}
         rule["resources"] = [f"{self.root}/{leaf}"]
         if self.has_task:
-            rule["budget"] = {"time": "5m", "uses": 12, "helpers": 2}
+            rule["budget"] = {"time": "5m", "uses": TASK_USES, "helpers": 2}
         else:
             rule["delegation"] = {"depth": 2, "to": ["user:*"]}
         rules = [
@@ -471,7 +471,11 @@ class Episode:
         if code == 0:
             ending.done = returned
         elif code in codes or self.is_ended_grant(output, code, ending):
-            pass
+            active = [
+                each.name for each in ([target] if target else ends) if self.model.is_certainly_active(each, ending)
+            ]
+            if active and "lifecycle" not in output:
+                self.failures.append(f"lapse {name} has exited with {code}, although it applies to {active}")
         elif not self.site.excuses_command(ending.began, returned):
             self.failures.append(f"lapse {name} has exited with {code}, although all agents were healthy")
         elif barrier := re.search(r"lapse barrier (\d+)", output):
@@ -622,6 +626,11 @@ class Episode:
                 is_done.set()
             poller.result()
 
+    @staticmethod
+    def is_waiting(request):
+        has_outcome = min(request.admitted, request.interrupted) < NEVER
+        return not has_outcome and request.connection.can_respond()
+
     def take_step(self, step):
         if not self.list_live_grants() and self.chance(0.8):
             self.step_request_grant(omit={"derived"})
@@ -647,6 +656,8 @@ class Episode:
                     self.take_step("burst")
                 self.take_step(self.random.choice(LAST_STEPS))
             self.site.wait_for_barrier()
+            for request in self.model.requests:
+                eventually(f"r{request.number} has an outcome", lambda: not self.is_waiting(request))
             time.sleep(0.3)  # A stream that is still open now passes on new data.
         for connection in self.connections:
             connection.leave()

@@ -1,5 +1,5 @@
 """Runs random sessions at real agents, and checks at the sockets that each stream ends when its access ends, and not
-before. docs/internals/testing.md#random-sessions describes the test. It requires root."""
+before. docs/internals/testing.md#random-sessions describes the test. It requires root, and scripts/build."""
 
 import argparse
 import collections
@@ -29,7 +29,9 @@ from tests.support.login_cluster import Issuer, LoginCluster
 DEFAULT_SECONDS = 50  # The last episodes take about 10 s more.
 DEFAULT_SEED = 1
 EPISODES_AT_ONCE = 8
+EPISODES_FOR_ALL_FIELDS = 40
 BARRIER_INTERVAL_S = 0.1
+EXPOSURES_INTERVAL_S = 0.5
 RETRIED_CODES = grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED
 POLICY = """policy: barriers
 rules:
@@ -172,6 +174,18 @@ class Site:
                         f"an unrelated revocation has failed, although all agents were healthy: {error.details()}"
                     )
 
+    def check_exposures(self):
+        """A healthy enforcement point has no exposure, not even briefly."""
+        points, reported = {point.name: point for point in self.points}, set()
+        while not self.is_done.wait(EXPOSURES_INTERVAL_S):
+            began = time.monotonic()
+            for exposure in self.list_records("ListExposures", "exposures"):
+                disturbances, now = points[exposure.point].disturbances, time.monotonic()
+                is_excused = any(find_overlap(disturbances, began, now, kind) for kind in ("is_outage", "is_restart"))
+                if not is_excused and exposure.id not in reported:
+                    reported.add(exposure.id)
+                    self.fail(f"a healthy enforcement point has an exposure:\n{exposure}")
+
     def disturb_repeatedly(self, target, names, interval_s):
         choices = random.Random(f"{self.seed}/{target.name}")
         while not self.is_done.wait(choices.uniform(0, 2 * interval_s)):
@@ -201,7 +215,7 @@ class Site:
             except Exception:
                 self.fail(traceback.format_exc())
 
-        work = [(self.revoke_unrelated_grants,)]
+        work = [(self.revoke_unrelated_grants,), (self.check_exposures,)]
         for point in self.points:
             # Outages are rare enough that all enforcement points are healthy for most of the time.
             names = [*point.OPERATIONS * 4, *(["freeze", *point.OUTAGES] if self.options.faults else [])]
@@ -228,7 +242,12 @@ class Site:
             print(f"{section}: " + ", ".join(f"{name} {n}" for name, n in sorted(counts.items(), key=str)))
         fields = generators.list_request_fields() - {*generators.EXEMPT_FIELDS, *self.covered["fields"]}
         reasons = generators.REASONS.keys() - self.covered["reasons at programs"].keys()
-        print(f"not covered in this run: {', '.join(sorted(fields | reasons)) or 'nothing'}")
+        proxies = {"envoy"} - {point.name for point in self.points}
+        print(f"not covered in this run: {', '.join(sorted(fields | reasons | proxies)) or 'nothing'}")
+        # The cluster may reject any request, but such a run would test nothing. Few episodes have a task.
+        if self.covered["steps"]["(episodes)"] >= EPISODES_FOR_ALL_FIELDS and not self.options.episode:
+            if fields := fields - {"task_id"}:
+                self.fail(f"the cluster has accepted no request with these fields: {sorted(fields)}")
 
     def stop(self):
         for point in self.points:
@@ -237,7 +256,7 @@ class Site:
 
 
 def parse_options():
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(prog="tests/sessions/run.sh", description=__doc__)
     parser.add_argument("--seconds", type=int, default=DEFAULT_SECONDS, help="start no episode after this time")
     parser.add_argument(
         "--seed",

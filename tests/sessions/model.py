@@ -1,9 +1,9 @@
 """The oracle. It compares what the sockets have observed with a model of the grants, and performs no I/O.
 
 The test knows only the interval in which each event has happened. The oracle therefore derives two bounds for each
-request: the first time at which it may lose access, and the time by which it must have lost access. No bound is a time
-limit. If no command waits for an event, such as an expiry, the next completed barrier proves that the enforcement
-points have acted on it (`Barriers`).
+request: the first time at which it may lose access, and the time by which it must have lost access. If no command waits
+for an event, such as an expiry, the next completed barrier proves that the enforcement points have acted on it
+(`Barriers`).
 
 Each exception cites the page that states it. All times are from time.monotonic()."""
 
@@ -17,6 +17,9 @@ CLOCK_UNCERTAINTY_S = 0.5
 # During a restart, checks and revocations wait this long, and sessions can expire this much earlier
 # (docs/operations/upgrade.md#restart-an-agent).
 RESTART_PAUSE_S = 3
+# No barrier reaches a partitioned enforcement point, so its deadlines need the oracle's only time limit.
+PARTITION_DELAY_S = 4
+TASK_USES = 12
 
 
 def covers(pattern, resource):
@@ -41,7 +44,9 @@ class Disturbance:
     ended: float = NEVER
     is_restart: bool = False  # The agent passes its sessions to a new process.
     is_outage: bool = False  # The enforcement point may deny access, and may fail commands.
+    is_partition: bool = False
     closes_sessions: bool = False
+    closes_idle_connections: bool = False
     leaves_buffered_data: bool = False  # Limit 5 of G5 applies.
 
 
@@ -200,7 +205,7 @@ class Model:
         """Returns the grants under which the request was admitted, or may have been."""
         if request.grant_id:
             return [each for each in self.grants if each.id == request.grant_id]
-        decided = min(request.admitted, request.denied)
+        decided = min(request.admitted, request.interrupted, request.denied)
         return [each for each in self.grants if self.allows(each, request) and each.active_from < decided]
 
     def find_successors(self, grant, request):
@@ -254,6 +259,8 @@ class Model:
 
         first, last = self.find_expiry(grant)
         expiry = settled(last), "drop" if last < grant.deadline_by else "deadline"
+        if self.is_disturbed(request, grant.deadline_by, grant.deadline_by, "is_partition"):
+            expiry = min(expiry, (grant.deadline_by + PARTITION_DELAY_S, "deadline"))
         # After an expiry, the session may belong to a successor, unless the command has found this grant active.
         ends = [
             (settled(ending.done) if ending.is_drop else ending.done, ending.name)
@@ -274,20 +281,23 @@ class Model:
     def is_disturbed(request, start, end, attribute):
         return find_overlap(request.point.disturbances, start, end, attribute)
 
-    def may_lack_uses(self, grant, request, time):
-        """Returns whether other requests may have consumed the grant's uses by this time. A point may reserve one use
-        in advance, and derived grants and the grants of a task share their uses."""
-        others = [
-            each
-            for each in self.requests
-            if each is not request
-            and each.sent < time
-            and each.grant_id in (None, grant.id)
-            and self.allows(grant, each)
-        ]
-        reserved = sum(each.point.use_batch_size for each in (request, *others))
-        is_shared = grant.task or any(each.parent is grant for each in self.grants)
-        return grant.max_uses and (is_shared or reserved >= grant.max_uses)
+    def may_lack_uses(self, grant, requests):
+        """Returns whether these requests may have consumed all uses of the grant or of its task. An enforcement point
+        can reserve uses in advance."""
+
+        def count_uses(grants):
+            users = (each for each in requests if any(self.may_use(grant, each) for grant in grants))
+            return sum(each.point.use_batch_size for each in users)
+
+        if grant.task and count_uses([each for each in self.grants if each.task is grant.task]) >= TASK_USES:
+            return True
+        return 0 < grant.max_uses <= count_uses([grant])
+
+    def may_use(self, grant, request):
+        return request.grant_id in (None, grant.id) and self.allows(grant, request)
+
+    def list_sent(self, time):
+        return [each for each in self.requests if each.sent < time]
 
     def has_last_use(self, request, grant):
         earlier = [each for each in self.requests if each.grant_id == grant.id and each.admitted < request.sent]
@@ -306,7 +316,7 @@ class Model:
             if each is not grant and min(self.find_expiry(each)[0], each.exhausted_from) < time:
                 return "end of a parent or task"
         # The session of the last use keeps its grant active (docs/concepts/sessions.md#use-limits).
-        if grant.exhausted_from < time and self.may_lack_uses(grant, request, time):
+        if grant.exhausted_from < time and self.may_lack_uses(grant, self.list_sent(time)):
             return None if self.has_last_use(request, grant) else "exhaustion"
         return None
 
@@ -343,9 +353,10 @@ class Model:
                     return cause
         if disturbance := self.is_disturbed(request, request.sent, time, "closes_sessions"):
             return disturbance.name
-        # A lock on any resource of the grant closes a connection with more than 1,024 requests (lapse-agent(5)).
-        if connection.is_wide and any(lock.resource and lock.ending.began < time for lock in self.locks):
-            return "lock resource"
+        # A new lock on any resource of the grant closes a connection with more than 1,024 requests (lapse-agent(5)).
+        for lock in self.locks if connection.is_wide else []:
+            if lock.resource and lock.ending.began < time and connection.requests[0].sent < lock.ending.returned:
+                return lock.ending.name
         return None
 
     def may_end_between(self, grant, request, start, end):
@@ -356,9 +367,8 @@ class Model:
             intervals += [(ending.began, ending.returned) for ending in each.endings]
         return any(first < end and start < self.barriers.settled(last, request.point) for first, last in intervals)
 
-    def must_admit(self, request):
-        """Returns whether a grant has allowed the request from its sending until its denial."""
-        time = request.denied
+    def must_admit(self, request, time):
+        """Returns whether a grant has allowed the request from its sending until this time."""
         is_paused = time - request.sent >= RESTART_PAUSE_S and self.is_disturbed(
             request, request.sent, time, "is_restart"
         )
@@ -373,18 +383,39 @@ class Model:
             and self.barriers.settled(grant.active_by, request.point) < request.sent
             and time < self.find_expiry(grant)[0]
             and not self.find_revocation(grant, request, time)
-            and not self.may_lack_uses(grant, request, time)
+            and not self.may_lack_uses(grant, [each for each in self.list_sent(time) if each is not request])
             for grant in grants
         )
 
     # --- The verdict --------------------------------------------------------------------------------------------------
 
+    def check_unadmitted(self, request):
+        point, time = request.point.name, request.interrupted
+        if request.denied < NEVER:
+            is_wrong = self.must_admit(request, request.denied)
+            return f"G11: {point} has denied a valid request with {request.denial}" if is_wrong else None
+        # A proxy may close a connection after any response, so only the first request of a connection counts.
+        if request.connection.requests[0] is not request or time >= request.connection.left_at:
+            return None
+        if self.is_disturbed(request, request.sent, time, "closes_idle_connections") or self.find_cause(request):
+            return None
+        return f"G11: {point} has dropped a valid request" if self.must_admit(request, time) else None
+
+    def is_certainly_active(self, grant, ending):
+        """Returns whether nothing but this command can have ended the grant before the command returned."""
+        related = grant.lineage() + (grant.task.lineage() if grant.task else [])
+        return grant.active_by < ending.began and all(
+            not each.max_uses
+            and ending.returned < self.find_expiry(each)[0]
+            and all(other is ending for other in each.endings)
+            for each in related
+        )
+
     def check_request(self, request):
         """Returns the violation that the request shows, or None."""
         point, grants = request.point.name, self.find_grants(request)
         if request.admitted == NEVER:
-            is_wrong = request.denied < NEVER and self.must_admit(request)
-            return f"G11: {point} has denied a valid request with {request.denial}" if is_wrong else None
+            return self.check_unadmitted(request)
         if not any(self.allows(each, request) and each.active_from < request.admitted for each in grants):
             return f"{point} has admitted a request that no grant allows"
         limit, cause = self.find_limit(request)
@@ -405,4 +436,7 @@ class Model:
             admitted = [each for each in self.requests if each.admitted < NEVER and self.find_grants(each) == [grant]]
             if 0 < grant.max_uses < len(admitted):
                 found.append(f"{grant.name} has {grant.max_uses} uses, but has admitted {len(admitted)} requests")
+            in_task = [each.id for each in self.grants if each.task is grant]
+            if sum(each.grant_id in in_task for each in self.requests) > TASK_USES:
+                found.append(f"the task {grant.name} has admitted more than {TASK_USES} requests")
         return found

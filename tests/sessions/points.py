@@ -94,7 +94,6 @@ class Point:
             log.seek(0, 2)
             self.agent.send(signal.SIGUSR2)
             eventually(f"{self.name} has restarted", lambda: any("kept_sessions=" in line for line in log))
-        eventually(f"{self.name} serves", self.is_serving)
 
     def freeze(self, random):
         """Freezes the agent for less than its remaining lease, and less than HAProxy's health check allows."""
@@ -142,12 +141,14 @@ class Point:
             began=time.monotonic(),
             is_restart=name == "restart",
             is_outage=name in self.OUTAGES,
+            is_partition=name == "partition",
+            closes_idle_connections=name == "reload_proxy",
             closes_sessions=name in self.closing_disturbances,
             leaves_buffered_data=name == "stop_server",
         )
         self.disturbances.append(disturbance)
         getattr(self, name)(random)
-        if disturbance.is_outage:
+        if disturbance.is_outage or disturbance.is_restart:
             self.wait_healthy()
         disturbance.ended = time.monotonic()
 
@@ -189,13 +190,29 @@ class Nginx(ReverseProxy):
             "$ssl_client_escaped_cert;": "$http_x_certificate; proxy_set_header Authorization $http_authorization;",
             "upstream lapse_agent {": f"upstream lapse_agent_late {{ server {late.endpoint}; keepalive 8; }}\n"
             "upstream lapse_agent {",
+            # nginx would read an endless upload before it requests the page for the denial.
+            "rewrite ^ /denial? break;": "if ($request_method = POST) "
+            "{ add_header X-Lapse-Reason $lapse_reason always; return 403; } rewrite ^ /denial? break;",
             # A busy worker also does not notice that the client has disconnected.
             "http://lapse_agent/auth;": "http://lapse_agent$http_x_check/auth; proxy_ignore_client_abort on;",
         }
         return super().create_server(application_port)
 
     def reload_proxy(self, _):
+        """Waits until the old workers have closed their idle connections."""
+
+        def list_accepting_workers():
+            pid, workers = self.server.process.pid, set()
+            for child in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+                with contextlib.suppress(OSError):
+                    if pathlib.Path(f"/proc/{child}/cmdline").read_text().rstrip("\0 ") == "nginx: worker process":
+                        workers.add(child)
+            return workers
+
+        old = list_accepting_workers()
         self.server.send(signal.SIGHUP)
+        eventually(f"{self.name} has reloaded", lambda: not old & list_accepting_workers())
+        time.sleep(0.5)  # A worker changes its title before it closes the connections.
 
 
 class HAProxy(ReverseProxy):

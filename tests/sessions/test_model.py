@@ -33,6 +33,7 @@ class History:
         access = {"subject": "dev1", "resource": "web/a", "action": "read"}
         fields = {"number": 1, "kind": "download", "sent": 5} | access | fields
         self.model.requests.append(Request(connection=connection, **fields))
+        connection.requests.append(self.model.requests[-1])
 
     def add_stream(self, until, **fields):
         self.add_request(until, admitted=5, grant_id="g0", interrupted=until, **fields)
@@ -109,3 +110,23 @@ def test_only_an_outage_excuses_the_denial_of_a_valid_request(history):
     assert "has denied a valid request" in history.find_violations()
     history.point.disturbances.append(Disturbance(name="kill", began=4, ended=6, is_outage=True))
     assert not history.find_violations()
+
+
+@pytest.mark.parametrize("max_uses", [1, 2, 3])
+def test_the_last_use_of_a_grant_must_be_admitted(history, max_uses):
+    history.grant.max_uses = max_uses
+    for _ in range(max_uses - 1):
+        history.add_stream(50)
+    history.add_request(sent=6, denied=6.1, denial="USED_UP")
+    assert "has denied a valid request" in history.find_violations()
+
+
+def test_a_valid_request_must_not_be_dropped(history):
+    history.add_request(interrupted=5.1)
+    assert "has dropped a valid request" in history.find_violations()
+
+
+def test_a_partition_does_not_excuse_a_missed_deadline(history):
+    history.point.disturbances.append(Disturbance(name="", began=49, ended=60, is_outage=True, is_partition=True))
+    history.add_stream(57)
+    assert "open after: deadline" in history.find_violations()

@@ -117,8 +117,13 @@ class Connection:
         hangups.register(self.socket, select.POLLRDHUP)
         return find_server_state(self.port, self.source) not in (SYN_RECV, CLOSE, LISTEN) or hangups.poll(0)
 
-    def is_usable(self):
+    def can_respond(self):
+        """Returns whether a response can still arrive."""
         return not self.is_closed and self.left_at == NEVER and self.is_reading
+
+    def is_usable(self):
+        """Returns whether the client can send a further request."""
+        return self.can_respond()
 
     def send(self, request, headers):
         """Sends a request, unless the connection has been closed meanwhile."""
@@ -220,8 +225,8 @@ class Http2Connection(Connection):
         self.is_draining = True
         return [], []
 
-    def is_usable(self):
-        return super().is_usable() and not self.is_draining
+    def can_respond(self):
+        return super().can_respond() and not self.is_draining
 
     def encode_request(self, request, method, path, headers):
         stream = self.codec.get_next_available_stream_id()
