@@ -106,8 +106,8 @@ apt-get update
 apt list --upgradable 2>/dev/null | sed -n 's,/.*,,p' | xargs --no-run-if-empty apt-mark hold
 apt-get install --yes curl
 # A machine with the metapackage has the others as its dependencies.
-install_old lapse lapse-{agent,client,console,mcp,probe,proxy,server}
-apt-mark auto lapse lapse-{agent,client,console,mcp,probe,proxy}
+install_old libraft0 lapse lapse-{agent,client,console,mcp,probe,proxy,server}
+apt-mark auto libraft0 lapse lapse-{agent,client,console,mcp,probe,proxy}
 END
   root=$previous runbook docs/getting-started/install.md "Start a node" | on_old
 }
@@ -156,7 +156,7 @@ test_upgrade_from_previous() {
   local command documented version roll_back
   local answers='--yes -o Dpkg::Options::=--force-confold' # dpkg prompts for a modified lapsed.conf if the example has changed.
   version=$(dpkg-deb -f "$1"/lapse-client_*.deb Version)
-  documented=$(documented_command "Upgrade the packages" 2)
+  documented=$(documented_command "Upgrade the packages" 3)
   roll_back=$(documented_command "Roll back")
   say "an upgrade from $previous_version keeps the console on a machine with the metapackage"
   from_previous_install "$1"
@@ -190,6 +190,7 @@ END
     "apt full-upgrade $answers --autoremove --no-install-recommends" "apt-get install $answers lapse-server"; do
     say "all services run after \"$command\", and after a rollback"
     on_old <<<": >/var/log/dpkg.log; $command; autoremove; ! grep ' remove .*lapse' /var/log/dpkg.log || exit 1; has_release $version; enforces"
+    on_old <<<'! ldconfig -p | grep libraft || exit 1' # The rollback must find this library among the old packages.
     on_old <<<"$roll_back; has_release $previous_version; enforces"
   done
 

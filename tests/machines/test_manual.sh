@@ -14,11 +14,11 @@ set -euo pipefail
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
-ID='' GRANT='' CLUSTER='' MEMBERS='' # The variables that the runbooks use.
+ID='' GRANT='' CLUSTER='' MEMBERS='' VERSION='' # The variables that the runbooks use.
 
 # on MACHINE: runs a script with the runbooks' variables, and saves its output for `printed`.
 on() {
-  { declare -p ID GRANT CLUSTER MEMBERS; echo 'export LAPSE_PASSPHRASE_FILE=/root/passphrase'; cat; } |
+  { declare -p ID GRANT CLUSTER MEMBERS VERSION; echo 'export LAPSE_PASSPHRASE_FILE=/root/passphrase'; cat; } |
     on_machine "$1" 2>&1 | tee "$work/printed"
 }
 
@@ -161,13 +161,23 @@ END
   done
 }
 
-# The new packages differ only in their version. test_runbooks.sh upgrades from the previous release.
+# The new packages differ only in their package version, so the programs report the same one.
+# test_runbooks.sh upgrades from the previous release.
 upgrade() {
   local package home=$work/admin/disk/root
   mkdir "$home"/{new,old}
   cp "$home"/lapse-{agent,client,server}_*.deb "$home/old"
   for package in "$home"/old/*; do as_next_release "$package" "$home/new"; done
-  follow admin upgrade.md "Upgrade the packages" 1 3
+  # An earlier upgrade has left packages on the nodes. apt prefers them, because their names are sorted last.
+  for ID in 1 2 3; do on "lapse$ID" <<<'mkdir new; for file in lapse-{client,server}_*.deb; do cp "$file" "new/old-$file"; done'; done
+  VERSION=0.1
+  ! follow admin upgrade.md "Upgrade the packages" 2 || die "the upgrade has accepted a node with another version"
+  printed "lapse1 runs .* instead of 0.1"
+  on lapse2 <<<'dpkg-query -W lapse-server | grep -v +next'
+  on lapse1 <<<'systemctl stop lapsed'
+  VERSION=$(dpkg-deb -f "$home"/old/lapse-server_*.deb Version)
+  on admin <<<'! command -v lapsed || exit 1'
+  follow admin upgrade.md "Upgrade the packages" 2 5
   for ID in 1 2 3; do on "lapse$ID" <<<'dpkg-query -W lapse-server | grep +next'; done
   follow admin upgrade.md "Roll back"
   for ID in 1 2 3; do on "lapse$ID" <<<'dpkg-query -W lapse-server | grep -v +next'; done

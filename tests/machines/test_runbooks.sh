@@ -255,6 +255,12 @@ nodes_run() {
   done
 }
 
+# install_release DIR HEADING [STEP]: follows the upgrade runbook with the version of the packages in DIR.
+install_release() {
+  say "upgrade.md: ${*:2}"
+  { echo "VERSION=$(dpkg-deb -f "$1"/lapse-server_*.deb Version)"; runbook docs/operations/upgrade.md "${@:2}"; } | in_plan
+}
+
 # dev1's session is on a proxy of the previous release, and must survive everything but the upgrade of that proxy.
 upgrade_and_roll_back() {
   local plan=$work/admin/disk/root/prod
@@ -262,17 +268,16 @@ upgrade_and_roll_back() {
   cp "$new"/*.deb "$plan/new"
   cp "$old"/*.deb "$plan/old"
   rm -f "$plan"/*/*-dbgsym_*
-  while_revoking follow upgrade.md "Upgrade the packages" 1
+  while_revoking install_release "$new" "Upgrade the packages" 2
   nodes_run "$new"
-  while_revoking follow upgrade.md "Roll back"
+  while_revoking install_release "$old" "Roll back"
   nodes_run "$old"
-  while_revoking follow upgrade.md "Upgrade the packages" 1
+  while_revoking install_release "$new" "Upgrade the packages" 2
   in_plan <<<'scp -r new backup:; ssh backup "apt-get install --yes --only-upgrade --no-remove ./new/*.deb"'
   while_revoking follow plan.md "Update the plan after an upgrade"
-  follow upgrade.md "Upgrade the packages" 3
-  printed '^3 .* voter +(self|connected)'
+  follow upgrade.md "Upgrade the packages" 5
   nodes_run "$new"
-  follow upgrade.md "Upgrade the packages" 2
+  follow upgrade.md "Upgrade the packages" 3
   dev1_works
   while_revoking follow upgrade.md "Raise the feature level"
 }
