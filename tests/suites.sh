@@ -63,6 +63,7 @@ suite archive    --all   'root build'  'The relocatable archive on Debian 13 and
 suite debian13   --all   'root'        'The README, the cluster tests and the packages on Debian 13' tests/debian13/run.sh
 suite restarts   --all   'root build'  'Which failed starts systemd retries, and a plan under systemd' tests/machines/test_restarts.sh
 suite packages   --all   'root debs'   'Packages, apt repository and tutorial on a fresh machine' tests/machines/test_packages.sh
+suite tutorials  --all   'root debs'   'The tutorials with each enforcement point on its own machine' tests/machines/test_tutorials.sh
 suite shells     --all   'root debs'   'ssh and sudo with pam_lapse under systemd' tests/machines/test_shells.sh
 suite manual     --all   'root debs'   'The runbooks without a plan, from installation to restore' tests/machines/test_manual.sh
 suite runbooks   --all   'root debs'   'The runbooks with a plan, on several machines under load' tests/machines/test_runbooks.sh
