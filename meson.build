@@ -54,7 +54,8 @@ nanopb_dep = declare_dependency(dependencies: cc.find_library('protobuf-nanopb')
 # Only the node needs these libraries.
 if get_option('server')
   # Require exactly this release, because raft/consensus/ relies on undocumented behaviour. debian/control and scripts/lib.sh name it, too.
-  raft_dep = dependency('raft', required: false)
+  # It is linked statically, so that an upgrade of the system cannot replace it.
+  raft_dep = dependency('raft', required: false, static: true)
   if not raft_dep.found()
     error('lapsed requires libraft 0.22.1, which is not installed: run scripts/setup, or add -Dserver=false to build only the client')
   endif

@@ -189,7 +189,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   c_args: version_args, implicit_include_directories: false, dependencies: node_deps)
 node_dep = declare_dependency(link_with: node_lib, sources: [lease_codecs[0], audit_codecs[0]], dependencies: node_deps)
 
-lapsed = executable('lapsed', crash_sources,
+lapsed = executable('lapsed', crash_sources, libraft_check,
   files(
     'lapsed.c',
     'lapsed_await.c',

@@ -77,3 +77,7 @@ raft_lib = static_library('lapse-raft', peer_codecs, log_codecs,
   ),
   implicit_include_directories: false, override_options: busy_options, dependencies: raft_deps)
 replica_dep = declare_dependency(link_with: raft_lib, sources: [peer_codecs[0], log_codecs[0]], dependencies: raft_deps)
+
+# lapsed depends on this target, because a package build runs no tests. A cross build without an emulator cannot run the check.
+libraft_check = not meson.can_run_host_binaries() ? [] : custom_target('libraft check', output: 'libraft_checked.h', capture: true,
+  command: executable('check-libraft', 'consensus/check_libraft.c', implicit_include_directories: false, dependencies: raft_dep))

@@ -320,31 +320,6 @@ lapse_result consensus_run(struct consensus *core, int64_t now_ms, struct raft_e
 
 /* --- Startup ------------------------------------------------------------------------------------------------------ */
 
-/* Tests that the loaded libraft behaves as Lapse requires. The build checks the version, but the library does not
- * report its version at run time. A version check would also be insufficient, because later upstream revisions still
- * identify as 0.22.1 but return copies of the entries to persist. */
-static lapse_result check_libraft(struct lapse_error *error)
-{
-    struct raft raft = {0};
-    struct raft_entry entry = {.term = 1, .type = RAFT_COMMAND, .batch = raft_malloc(1)};
-    struct raft_message message = {.type = RAFT_APPEND_ENTRIES,
-                                   .server_id = 2,
-                                   .server_address = "peer",
-                                   .append_entries = {.term = 1, .entries = &entry, .n_entries = 1}};
-    struct raft_event event = {.type = RAFT_RECEIVE, .receive.message = &message};
-    struct raft_update update = {0};
-    CHECK(entry.batch != NULL && raft_init(&raft, NULL, NULL, 1, "self") == 0);
-    raft.tracer = NULL;
-    bool is_tested = raft_step(&raft, &event, &update) == 0 && update.entries.batch == &entry;
-    raft_free(entry.batch);
-    raft_close(&raft, NULL);
-    return is_tested ? lapse_ok()
-                     : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                                  "the installed libraft is not the version %d.%d.%d that Lapse was tested with; "
-                                  "install that version of Debian's package libraft0",
-                                  RAFT_VERSION_MAJOR, RAFT_VERSION_MINOR, RAFT_VERSION_RELEASE);
-}
-
 static struct raft_entry *build_start_entries(const struct log_state *state)
 {
     if (state->n_entries == 0)
@@ -397,9 +372,7 @@ static lapse_result start_step(struct consensus *core, int64_t now_ms, struct lo
 lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_state *state, struct lapse_error *error)
 {
     struct members members;
-    lapse_result result = check_libraft(error);
-    if (lapse_is_ok(result))
-        result = consensus_check_state(state, error);
+    lapse_result result = consensus_check_state(state, error);
     if (lapse_is_ok(result))
         result = consensus_newest_members(state, &members, error);
     if (!lapse_is_ok(result))

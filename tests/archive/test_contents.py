@@ -44,7 +44,7 @@ class Contents(unittest.TestCase):
             {file["name"]: file["hashes"][0]["content"] for package in packages for file in package["components"]},
             checksums(TREE / "lib"),
         )
-        for name in ("libnanopb-dev", "uthash-dev"):
+        for name in ("libnanopb-dev", "libraft-dev", "uthash-dev"):
             self.assertIn(name, [package["name"] for package in packages], "statically linked code must be listed too")
         for package in packages:
             name = package["name"]

@@ -308,8 +308,9 @@ class Images(unittest.TestCase):
         self.addCleanup(run, "podman", "image", "unmount", "localhost/lapse-node")
         self.assertEqual(sorted(file.name for file in tree.glob("usr/*bin/*")), ["lapse", "lapsed"])
         libraries = {file.name.partition(".so")[0] for file in tree.rglob("*.so*")}
-        self.assertIn("libraft", libraries)
-        self.assertEqual(libraries & {"libpq", "libpam", "libhttp_parser"}, set())
+        self.assertIn("libsqlite3", libraries)
+        self.assertEqual(libraries & {"libpq", "libpam", "libhttp_parser", "libraft"}, set())
+        self.assertIn("LGPL-3", (tree / "usr/share/doc/libraft-dev/copyright").read_text())
 
     def test_setup_can_be_repeated_after_a_partial_failure(self):
         script = """chmod 0 /volumes/data3; create-cluster && exit 1

@@ -79,7 +79,8 @@ machines_prepare() {
 # building them takes minutes.
 machines_image() {
   local needs debian more
-  needs=$(for deb in "$work"/packages/*.deb "${machine_upgrades[@]}"; do dpkg-deb -f "$deb" Depends; done | tr ',' '\n' | grep -v lapse | sort -u | paste -sd ,)
+  needs=$(for deb in "$work"/packages/*.deb "${machine_upgrades[@]}"; do dpkg-deb -f "$deb" Depends; done | tr ',' '\n' |
+    grep -vE 'lapse|libraft' | sort -u | paste -sd ,) # An old release's libraft0 is among its package files.
   debian=$(machines_layer "$machines_release" "$(declare -f machines_make_debian)")
   more=$(machines_layer "$debian" "$1" "$needs" "${machine_packages[@]}" "$(declare -f machines_add_packages)")
   exec {lock}>"$machines_cache/lock"
@@ -115,8 +116,6 @@ machines_add_packages() {
   say "adding the packages that Lapse needs"
   mkdir -p "$disk" "$work/image/changes" "$work/image/overlay"
   mount -t overlay lapse-machine -o "lowerdir=$debian,upperdir=$work/image/changes,workdir=$work/image/overlay" "$disk"
-  [ "$machines_release" != bookworm ] ||
-    printed_commands "$root/docs/getting-started/install.md" | grep backports.list | chroot "$disk" bash
   DEBIAN_FRONTEND=noninteractive chroot "$disk" bash -euc '
     apt-get update
     [ "$1" = fresh ] || apt-get satisfy --yes "$2"

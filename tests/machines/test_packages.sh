@@ -44,7 +44,7 @@ absent=$(cd "$root" && grep -rhoE '/usr/share/(doc/)?lapse[a-z0-9./-]*[a-z0-9]' 
 say "starting a machine"
 machines_start web1
 
-say "the repository needs no backports, and apt rejects modified files and foreign signatures"
+say "apt rejects modified files and foreign signatures"
 cp -r "$dir/apt" "$work/web1/disk/root"
 mkdir "$work/forged"
 cp "$dir"/lapse-client_*.deb "$work/forged"
@@ -58,8 +58,7 @@ GNUPGHOME=$work/forger/lapse/apt-key gpgconf --kill gpg-agent
 grep -qx 'URIs: https://apt.example.org/lapse' "$work/forged/apt/lapse.sources" || die "--url is not in lapse.sources"
 cp -r "$work/forged/apt" "$work/web1/disk/root/forged"
 on_machine web1 <<'END'
-# Debian's mirror is unreachable. apt keeps its package lists, except for the backports.
-rm /etc/apt/sources.list.d/backports.list /var/lib/apt/lists/*backports* /var/cache/apt/archives/libraft0_*
+# Debian's mirror is unreachable, so apt keeps its package lists.
 echo 'Acquire::Retries "0";' >/etc/apt/apt.conf.d/retries
 cp apt/lapse.sources /etc/apt/sources.list.d
 # refused DIRECTORY WORDS CHANGE...: runs the command CHANGE in a copy of the repository DIRECTORY, and asserts that apt fails with WORDS.
@@ -78,7 +77,7 @@ refused apt 'is not signed' sh -c "sed '1,3d; /BEGIN PGP SIGNATURE/,\$d' InRelea
 refused forged 'NO_PUBKEY' true
 END
 runbook docs/getting-started/install.md "Install from the repository" | on_machine web1 >"$work/printed" 2>&1 || die "$(tail "$work/printed")"
-on_machine web1 <<<'lapsed --version'
+on_machine web1 <<<'lapsed --version; ! dpkg-query -W libraft0 || exit 1; grep -q libraft /usr/share/doc/lapse-server/copyright'
 [ -z "$only" ] || exit 0
 
 say "the core installs no integration and none of their libraries, even with recommended packages"

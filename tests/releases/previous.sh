@@ -29,5 +29,6 @@ package_previous_release() {
   run_step "$new/log" 'Packaging the previous release' env -C "$new/source" CC="$(compiler gcc)" \
     DEB_BUILD_OPTIONS='noopt noautodbgsym' DEB_CFLAGS_APPEND=-g0 dpkg-buildpackage -B -us -uc
   rm -rf "$new/source"
+  env -C "$new" apt-get download -qq -o APT::Sandbox::User="$(id -un)" "libraft0=$(installed_version libraft0)" # Its nodes need this library.
   mv "$new" "$previous-packages"
 }

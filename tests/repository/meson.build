@@ -10,3 +10,8 @@ test('each rule of the leases is needed', python, args: files('check_model.py', 
 test('each rule about lag is needed', python, args: files('check_model.py', '../../docs/model/lag.pml'), suite: 'repository', timeout: 900)
 test('each rule of the second stream is needed', python, args: files('check_model.py', '../../docs/model/streams.pml'), suite: 'repository', timeout: 900)
 test('each rule of the exposures is needed', python, args: files('check_model.py', '../../docs/model/exposures.pml'), suite: 'repository', timeout: 900)
+
+check_copying_libraft = executable('check-copying-libraft', 'copying_libraft.c', '../../raft/consensus/check_libraft.c',
+  implicit_include_directories: false, link_args: '-Wl,--wrap=raft_step', dependencies: raft_dep)
+test('the build rejects another libraft', find_program('sh'), suite: 'repository',
+  args: ['-c', '! message=$("$0" 2>&1) && echo "$message" | grep "behaves differently from release 0.22.1"', check_copying_libraft])

@@ -52,10 +52,6 @@ install_package() {
     return
   fi
   [ ! -d packages ] || from=(./packages/*.deb)
-  if [ -d packages ] && ! compgen -G 'packages/libraft*' >/dev/null && [ "$1" = lapse-server ] &&
-    grep -q bookworm /etc/os-release && ! grep -rqs '^[^#]*bookworm-backports' /etc/apt/sources.list{,.d}; then
-    echo "deb http://deb.debian.org/debian bookworm-backports main" >/etc/apt/sources.list.d/backports.list # for libraft
-  fi
   export DEBIAN_FRONTEND=noninteractive
   {
     dpkg --configure --pending || true # Completes an interrupted installation.

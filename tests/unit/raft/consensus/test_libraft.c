@@ -3,7 +3,6 @@
  *
  * This file provides libraft's allocator, so that a test can detect leaked blocks and blocks freed by the wrong
  * owner. */
-#include <dlfcn.h>
 #include <raft.h>
 
 #include "raft/consensus/consensus.h"
@@ -180,38 +179,6 @@ static void teardown(void)
     raft_close(&raft, NULL);
     for (size_t i = 0; i < sizeof blocks / sizeof blocks[0]; i++)
         expect_null(blocks[i], "the block has no owner");
-}
-
-/* --- Only the tested version of libraft is accepted --------------------------------------------------------------- */
-
-static bool copies;
-
-/* Overrides the library's function. */
-int raft_step(struct raft *core, struct raft_event *event, struct raft_update *out)
-{
-    static struct raft_entry copy;
-    static int (*library_s)(struct raft *, struct raft_event *, struct raft_update *);
-    if (library_s == NULL)
-        *(void **)&library_s = dlsym(RTLD_NEXT, "raft_step");
-    int rv = library_s(core, event, out);
-    if (copies && (out->flags & RAFT_UPDATE_ENTRIES)) {
-        copy = out->entries.batch[0];
-        out->entries.batch = &copy;
-    }
-    return rv;
-}
-
-Test(libraft_release, a_release_with_other_ownership_rules_is_rejected_with_the_next_step)
-{
-    const struct consensus_options options = {.node_id = 1, .election_timeout_ms = ELECTION_MS, .heartbeat_ms = 10};
-    struct consensus *core = consensus_new(&options, &(struct consensus_effects){NULL}, NULL);
-    struct log_state state = {.first_index = 1};
-    struct lapse_error error = {0};
-    expect(lapse_is_ok(consensus_start(core, 1000, &state, &error)), "%s", error.message);
-    copies = true;
-    expect_eq(consensus_start(core, 1000, &state, &error).code, LAPSE_FAILED_PRECONDITION);
-    expect_not_null(strstr(error.message, "is not the version 0.22.1 that Lapse was tested with; install "));
-    consensus_free(core);
 }
 
 /* --- Memory ownership --------------------------------------------------------------------------------------------- */
