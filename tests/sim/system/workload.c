@@ -152,7 +152,9 @@ static struct known_grant *request_grant(struct lapse_client *client, struct lap
     args->ticket = feature_is_enabled(WITH_REVOKE_TICKET) ? tickets[sim_below(ARRAY_LEN(tickets))] : NULL;
     args->actions = args->extends == NULL ? actions : NULL;
     args->n_actions = args->extends == NULL;
-    if (!lapse_is_ok(lapse_request(client, args, CALL_TIMEOUT_MS, &result, &error))) {
+    /* Between far regions, a new connection and a commit take longer than one attempt of the usual timeout. */
+    const uint32_t timeout_ms = feature_is_enabled(WITH_FAR_REGIONS) ? 4 * CALL_TIMEOUT_MS : CALL_TIMEOUT_MS;
+    if (!lapse_is_ok(lapse_request(client, args, timeout_ms, &result, &error))) {
         sim_trace("a request failed: %s", error.message);
         return NULL;
     }
