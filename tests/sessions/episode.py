@@ -470,7 +470,7 @@ class Episode:
         self.note(text + (f": {output.strip()[-1500:]}" if code else ""), returned)
         if code == 0:
             ending.done = returned
-        elif code in codes or self.is_ended_grant(output, code, ending):
+        elif code in codes or self.is_documented_rejection(output, code, ending):
             active = [
                 each.name for each in ([target] if target else ends) if self.model.is_certainly_active(each, ending)
             ]
@@ -482,14 +482,14 @@ class Episode:
             self.wait_for_barrier(ending, barrier[1])
         return ending, output
 
-    def is_ended_grant(self, output, code, ending):
-        """Returns whether a revocation has correctly reported a grant that had already ended. It then does not wait for
-        a session that is still listed, or for the exposure of a restarting agent (lapse help revoke)."""
-        if "cannot REVOKE" not in output:
-            return False
-        return code in (REJECTED, PARTIAL, TIMED_OUT) or self.site.is_disturbed(
-            ending.began, ending.returned, "is_restart"
-        )
+    def is_documented_rejection(self, output, code, ending):
+        """Returns whether a command has correctly failed without waiting. The revocation of an ended grant reports a
+        session that is still listed. That command and "sessions terminate" also report a restarting agent at once."""
+        is_ended = "cannot REVOKE" in output
+        if is_ended and code in (REJECTED, PARTIAL, TIMED_OUT):
+            return True
+        never_waits = is_ended or ending.name == "sessions terminate"
+        return never_waits and self.site.is_disturbed(ending.began, ending.returned, "is_restart")
 
     def run_and_observe(self, *arguments):
         """Checks the sockets immediately after the command, because G5 allows no delay."""

@@ -333,6 +333,7 @@ class Model:
         must_move = any(
             self.barriers.settled(each.active_by, request.point) < first and self.find_expiry(each)[0] > last
             for each in successors
+            if each.extends is grant or not request.connection.is_wide  # See lapse-agent(5).
         )
         # An enforcement point that has missed a grant's end terminates its sessions, despite an extension (G11).
         if not must_move or any(self.is_disturbed(request, first, time, kind) for kind in ("is_outage", "is_restart")):
