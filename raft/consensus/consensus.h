@@ -152,9 +152,10 @@ enum consensus_catch_up consensus_catch_up_status(const struct consensus *core, 
 enum replica_state consensus_state(const struct consensus *core);
 uint64_t consensus_term(const struct consensus *core);
 uint64_t consensus_leader(const struct consensus *core); /* Returns 0 if the leader is unknown. */
+/* Returns the node for which this node has voted in its term, or 0. */
+uint64_t consensus_voted_for(const struct consensus *core);
 /* Returns the commit index, which never decreases. It may exceed the last index of the in-memory log while a snapshot
  * is being installed. */
-uint64_t consensus_voted_for(const struct consensus *core); /* 0 if this node has not voted in its term. */
 uint64_t consensus_commit(const struct consensus *core);
 /* Returns the index up to which the local log is durable. */
 uint64_t consensus_stored(const struct consensus *core);
