@@ -179,7 +179,7 @@
     X(METRIC_CLOCK_FAULTS, counter, "lapse_clock_faults_total",                                                        \
       "Number of times that the wall clocks of two nodes differed by more than the limit")                             \
     X(METRIC_TIME_UNVERIFIED, gauge, "lapse_cluster_time_unverified",                                                  \
-      "1 while all access is denied because all machines restarted with wrong clocks")                                 \
+      "1 while all access is denied because a majority has rebooted with wrong clocks")                                \
     X(METRIC_TIME_AHEAD_MS, gauge_ms, "lapse_cluster_time_ahead_seconds",                                              \
       "Offset of cluster time from this machine's wall clock; positive if cluster time is ahead")                      \
     X(METRIC_PAUSED_MS, counter_ms, "lapse_machine_paused_seconds_total",                                              \

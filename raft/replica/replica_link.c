@@ -136,7 +136,7 @@ static void check_wall_clock(struct replica *replica, struct replica_peer *peer,
     peer->warned_us = replica->now.boot_us;
     (void)lapse_fail(&error, LAPSE_FAILED_PRECONDITION,
                      "the wall clock of node %llu is %s this node's by %lld ms (allowed: %u); correct the clocks "
-                     "(NTP). Active grants are unaffected, but a restart of all machines relies on the clocks",
+                     "(NTP). Active grants are unaffected, but a reboot of a majority relies on the clocks",
                      (unsigned long long)peer->id, difference_us < 0 ? "behind" : "ahead of", (long long)size_ms,
                      replica->options.clock_skew_ms_max);
     replica_warn(replica, &error);

@@ -46,7 +46,7 @@
  * Restart. A process that restarts within the same boot continues from its saved bounds (struct clock_memory), because
  * the boot clock has kept counting regardless of which nodes were down. Wall clocks are not used.
  *
- * Cold start. If no voter has an estimate, all machines have been rebooted and the downtime is unknown. Only then are
+ * Cold start. If no reachable voter has an estimate, a majority has rebooted and the downtime is unknown. Only then are
  * the wall clocks used. A voter reports its wall clock once that clock may be synchronized
  * (raft/replica/replica_clock.c). Cluster time becomes the median of all voters' wall clocks, or of a majority's after
  * the grace period. With an even number, the later of the middle two is used. A single wrong clock can therefore
