@@ -55,7 +55,10 @@ class SessionRoles(ProxyCase):
         self.server.sql("CREATE DATABASE orders OWNER admin")
         self.run_as("admin", f"{NO_SELF_GRANT}; {APPLICATION}")
         self.run_as("app", TABLE)
-        self.run_as("admin", f"{from_guide('CREATEROLE')} ALTER ROLE lapse_proxy PASSWORD 'secret'")
+        self.create_roles(from_guide("CREATEROLE"))
+
+    def create_roles(self, statements):
+        self.run_as("admin", f"{statements} ALTER ROLE lapse_proxy PASSWORD 'secret'")
         if major_version() >= 16:
             self.run_as("admin", from_guide("ADMIN TRUE"))
 
@@ -322,17 +325,17 @@ class SessionRoles(ProxyCase):
     def test_G5_a_user_cannot_remove_the_row_policy_of_the_reference(self):
         self.disable_prepared_transactions()
         rows = "insert into orders values ('archived'); alter table orders enable row level security"
-        self.run_as("admin", f"{rows}; create policy named on orders to orders_write using (false)")
+        self.run_as("app", f"{rows}; create policy named on orders to orders_write using (false)")
         code, output = self.check()
         self.assertEqual((code, "policy named on table" in output), (0, major_version() >= 16), output)
-        self.run_as("admin", from_reference("POLICY", heading="## Row policies").replace("_read", "_write"))
+        self.run_as("app", from_reference("POLICY", heading="## Row policies").replace("_read", "_write"))
         self.grant("write")
         session = self.connect(self.start_proxy())
         session.ask("drop owned by orders_write")
         if major_version() >= 18:
             self.assertNotIn("named", self.server.sql("select polname from pg_policy", "orders"))
         self.assertEqual(session.ask("table orders; set role none; table orders"), "new\nnew")
-        self.run_as("admin", "drop policy if exists named on orders")
+        self.run_as("app", "drop policy if exists named on orders")
         self.assertNotIn("DROP OWNED BY orders", self.check()[1])
 
     def test_G5_prepared_transactions_are_rolled_back_also_after_the_session_role_was_dropped(self):
@@ -458,6 +461,21 @@ class SessionRoles(ProxyCase):
         self.run_as("admin", "create table forgotten ()")
         code, output = self.check()
         self.assertEqual((code, "public.forgotten" in output, "ready" in output), (0, True, False), output)
+        message = re.search("the configuration is valid, but some roles cannot read", output)[0]
+        self.assertIn(message, (documents.ROOT / "docs/guides/databases.md").read_text())
+
+    def test_the_guide_leaves_the_administrator_without_the_role_of_the_owner(self):
+        self.assertIn("permission denied", self.log_in("admin", "table orders").stderr)
+
+    def test_the_guide_works_for_an_administrator_who_owns_the_tables(self):
+        self.disable_prepared_transactions()
+        self.server.sql("reassign owned by app to admin", "orders")
+        roles = "orders_read, orders_write, lapse_proxy"
+        self.server.sql(f"drop owned by {roles}; drop role {roles}", "orders")
+        statements = re.sub("(?m)^.*-- Skip.*$", "", from_guide("CREATEROLE"))
+        self.create_roles(re.sub(r"\bapp\b", "admin", statements))
+        self.run_as("admin", "create table later (id serial)")
+        self.assertIn("the servers are ready", self.check()[1])
 
     def test_check_prints_the_statements_that_are_missing(self):
         self.disable_prepared_transactions()
@@ -499,13 +517,18 @@ class SessionRoles(ProxyCase):
         )
         if major_version() >= 16:
             self.run_as("admin", from_guide("ADMIN TRUE").replace("orders_write", "orders_migrate"))
+        self.run_as("app", "alter table orders add id serial")
         self.run_as("admin", from_guide("OWNER TO", heading="## Run migrations"))
         code, output = self.check(**{"role.migrate": "orders_migrate"})
         self.assertEqual(code, 0, output)
         proxy, _ = self.start_proxy(**{"role.migrate": "orders_migrate"}), self.grant("migrate")
-        migration = "alter table orders add n int; create table later ()"
+        migration = "alter table orders add n int; create table later (id serial)"
         eventually("the migration succeeds", lambda: proxy.psql("migrate", migration).returncode == 0)
-        self.run_as("app", "table later; update orders set n = 1")
+        insert = "insert into orders default values; insert into later default values"
+        self.run_as("app", f"{insert}; table later; update orders set n = 1")
+        self.server.sql(f"set role orders_write; {insert}; set role orders_read; table later", "orders")
+        self.assertIn("the servers are ready", self.check(**{"role.migrate": "orders_migrate"})[1])
+        self.assertIn("permission denied", self.log_in("admin", "table orders").stderr)
 
     def test_check_and_the_scanner_report_a_member_of_a_session_role(self):
         self.disable_prepared_transactions()
