@@ -11,9 +11,9 @@ import threading
 
 import pytest
 
-from tests.integrations.common.postgres import Postgres
+from tests.integrations.common.postgres import Postgres, major_version
 from tests.integrations.proxy.database_proxy import Client, Proxy, ProxyCase, Relay, query
-from tests.support.harness import INTEGRATIONS_LAPSE, WAIT_TIMEOUT_S, eventually, run
+from tests.support.harness import INTEGRATIONS_LAPSE, WAIT_TIMEOUT_S, eventually, postgres_programs, run
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.slow
@@ -142,6 +142,35 @@ class Settings(ProxyCase):
         self.assertRegex(first, r"^4MB\|off\|")
         self.assertNotEqual(first, second)
         self.assertNotIn("0.5", self.admin.ask("select setconfig from pg_db_role_setting"))
+
+    def hidden_settings(self):
+        """Returns the settings that pg_settings omits. The candidates are the ends of the strings in the server's
+        executable, because a linker stores a string only once if another ends with it."""
+        executable = (postgres_programs() / "postgres").read_bytes()
+        words = {word.decode() for word in re.findall(rb"(?<![a-z_])[a-z_]{4,}(?=\0)", executable)}
+        names = ",".join({word[i:] for word in words for i in range(len(word) - 3)})
+        is_hidden = "'NO_SHOW_ALL' = any(pg_settings_get_flags(name))"
+        return self.admin.ask(f"select name from string_to_table('{names}', ',') name where {is_hidden}").split()
+
+    def test_G11_a_valid_setting_that_a_session_does_not_show_is_reset(self):
+        """Such a setting causes no warning, but each login parses its value, which can have a gigabyte."""
+        if major_version() < 15:
+            self.skipTest("pg_settings_get_flags requires PostgreSQL 15")
+        self.grant()
+        attacker, hidden = self.client(), set(self.hidden_settings()) - {"is_superuser"}
+        self.assertIn("seed", hidden)
+        # Only a superuser can see or remove this setting, so it must not block logins.
+        self.admin.ask("alter role orders_read set dynamic_library_path = '$libdir'")
+        values = {"seed": f"0.5{1000 * '0'}", "role": "orders_read", "session_authorization": "orders_read"}
+        remaining = "select c from pg_db_role_setting, unnest(setconfig) c where c <> 'seed=0'"
+        # The login overrides the last two settings.
+        for name in *hidden, "application_name", "work_mem":
+            for scope in "", "in database postgres":
+                with self.subTest(name=name, scope=scope):
+                    value = values.get(name, "64" if name == "work_mem" else "0")
+                    attacker.ask(query(f"alter role current_user {scope} set {name} = '{value}'"))
+                    self.assertEqual(self.output_of(self.start_login("dev2", "-c work_mem=6MB")), "6MB")
+                    self.assertEqual(self.admin.ask(remaining), "dynamic_library_path=$libdir")
 
     def test_G11_a_setting_for_another_database_affects_no_login(self):
         self.grant()
