@@ -87,6 +87,18 @@ bool worker_pool_submit(struct worker_pool *pool, struct worker_job *job)
     return is_accepted;
 }
 
+bool worker_pool_cancel(struct worker_pool *pool, struct worker_job *job)
+{
+    CHECK(pthread_mutex_lock(&pool->lock) == 0);
+    const bool is_waiting = job->entry.is_queued;
+    if (is_waiting) {
+        fair_queue_remove(&pool->jobs, &job->entry);
+        holdings_remove(&pool->waiting, job->owner, 1);
+    }
+    CHECK(pthread_mutex_unlock(&pool->lock) == 0);
+    return is_waiting;
+}
+
 void worker_pool_end(struct worker_pool *pool)
 {
     if (pool == NULL)

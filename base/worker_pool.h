@@ -23,6 +23,9 @@ struct worker_pool *worker_pool_new(uint32_t n_workers, uint32_t waiting_max);
 /* Queues a job. Returns false, and never calls `run`, if `waiting_max` jobs are already waiting, the owner has
  * exhausted its share of them, or the pool has stopped. Any thread may call this function. */
 bool worker_pool_submit(struct worker_pool *pool, struct worker_job *job);
+/* Removes a submitted job from the queue, so that `run` is never called. Returns false, and does nothing, if the job
+ * has already started. Any thread may call this function. */
+bool worker_pool_cancel(struct worker_pool *pool, struct worker_job *job);
 /* Stops accepting jobs, waits for the submitted ones to finish, and joins the workers. Call it only once. Accepts
  * NULL. */
 void worker_pool_end(struct worker_pool *pool);

@@ -120,6 +120,8 @@ static void on_client_closed(struct stream *client, const struct lapse_error *ca
     /* Any peer can cause this line, and so can a proxy that lacks CPU time. */
     if (session->state < SESSION_LOGIN && cause != NULL && cause->code == LAPSE_DEADLINE_EXCEEDED)
         log_debug("a connection timed out before its login", LOG_STR("error", cause->message));
+    if (session->working)
+        session_cancel_login(session);
     if (session->state == SESSION_OPEN) {
         buf_init(&terminate, 16);
         session_finish(session);
@@ -147,7 +149,7 @@ bool session_accept(void *arg, struct stream *client, const char *address)
     session->client = client;
     session->identity_number = host->identity_number;
     (void)snprintf(session->peer.address, sizeof session->peer.address, "%s", address);
-    buf_init(&session->input, PG_OPENING_MAX);
+    buf_init(&session->input, SESSION_INPUT_MAX);
     buf_init(&session->held, SESSION_HOLD_MAX);
     pg_frames_init(&session->from_client, PG_TRACE_FRONT_MAX);
     pg_frames_init(&session->from_server, 1024);

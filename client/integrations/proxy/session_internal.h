@@ -19,6 +19,8 @@
 
 /* Maximum total size of the settings that a client may request at startup. */
 #define SESSION_STARTUP_SETTINGS_MAX 1024u
+/* Maximum size of the client's data before OPEN: a startup packet and one more read, which is a TLS record. */
+#define SESSION_INPUT_MAX (PG_OPENING_MAX + 16u * 1024)
 /* Maximum size of a server message that is buffered until it is complete, so that the final error can be sent at a
  * message boundary. */
 #define SESSION_HOLD_MAX (32u * 1024)
@@ -155,11 +157,14 @@ void session_release_access(struct proxy_session *session, const char *record, c
 /* Call it with the host's lock held, after changing `notifications`. Releases the lock and wakes the loop. */
 void session_notify_and_unlock(struct proxy_session *session);
 
-/* session_startup.c: processes the client's data in STARTUP and PASSWORD. */
+/* session_startup.c: processes the client's data in STARTUP and PASSWORD, and stores it in LOGIN. */
 void session_receive_startup(struct proxy_session *session, struct slice bytes);
 
 /* session_login.c: decides access once the client's identity and target are known. */
 void session_decide(struct proxy_session *session);
+/* Removes the login of a disconnected client from the queue, or aborts it. A reset that it has started continues. Call
+ * it only while `working` is set. */
+void session_cancel_login(struct proxy_session *session);
 /* Continues after the login worker has finished. */
 void session_on_logged_in(struct proxy_session *session);
 

@@ -279,7 +279,6 @@ static void start_login(struct proxy_session *session)
     random_bytes(id, sizeof id);
     slice_to_hex(slice_of(id, sizeof id), session->id);
     tls_stream_mark_known(session->client);
-    stream_pause_reading(session->client, true);
     session->state = SESSION_LOGIN;
     session->queue_owner =
         fair_queue_owner(slice_str(*session->requester == '\0' ? session->subject : session->requester));
@@ -287,6 +286,14 @@ static void start_login(struct proxy_session *session)
     session->working = true;
     session->login_us = clock_boot_us();
     CHECK(worker_pool_submit(get_login_workers(session), &session->job));
+}
+
+void session_cancel_login(struct proxy_session *session)
+{
+    if (worker_pool_cancel(get_login_workers(session), &session->job))
+        session->working = false;
+    else
+        session_end_for(session, "disconnected");
 }
 
 static bool can_start_session(struct proxy_session *session)

@@ -310,7 +310,6 @@ void session_serve(struct proxy_session *session)
     }
     begin_lines(session);
     session->state = SESSION_OPEN;
-    session->requests.is_paused = true; /* The login has paused the client. */
     log_info("session started", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
              LOG_STR("session", session->id), LOG_STR("role", session->role->name),
              LOG_U64("backend", session->backend), LOG_STR("log_id", session->on_server.log_id),
@@ -326,7 +325,7 @@ void session_serve(struct proxy_session *session)
     tcp_socket_allow_backpressure(tls_stream_socket(session->client));
     session_schedule(session);
     struct buf early = session->input;
-    buf_init(&session->input, PG_OPENING_MAX);
+    buf_init(&session->input, SESSION_INPUT_MAX);
     if (early.len > 0 && session->state == SESSION_OPEN)
         session_receive(session, &session->requests, buf_slice(&early));
     buf_free(&early);

@@ -248,6 +248,11 @@ void session_receive_startup(struct proxy_session *session, struct slice bytes)
         used = session->state == SESSION_STARTUP ? parse_startup(session) : parse_password(session);
         buf_consume(&session->input, used <= session->input.len ? used : session->input.len);
     }
+    /* A login reads for as long as the buffer has capacity, because a paused stream does not detect a disconnect. */
+    if (session->state == SESSION_LOGIN && session->input.len > PG_OPENING_MAX) {
+        stream_pause_reading(session->client, true);
+        session->requests.is_paused = true;
+    }
 }
 
 static enum tls_opening on_first_packet(struct proxy_session *session, const struct pg_opening *opening,

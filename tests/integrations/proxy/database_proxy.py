@@ -102,7 +102,8 @@ listen = 127.0.0.1:{self.port}
 class Raw:
     """A client that sends arbitrary protocol messages."""
 
-    def __init__(self, proxy, user="read", person="dev1", options=""):
+    def __init__(self, proxy, user="read", person="dev1", options="", waits=True):
+        """With `waits`, reads the responses to the login."""
         certificate, key, ca_file = proxy.cluster.pki.files(person)
         context = ssl.create_default_context(cafile=ca_file)
         context.check_hostname = False
@@ -114,7 +115,7 @@ class Raw:
         parameters = f"user\0{user}\0database\0orders\0options\0{options}\0\0".encode()
         self.socket.sendall(struct.pack("!II", 8 + len(parameters), 3 << 16) + parameters)
         self.file = self.socket.makefile("rb")
-        for kind, body in iter(self.read, None):
+        for kind, body in iter(self.read, None) if waits else ():
             if kind == b"K":
                 self.key, self.pid = body, int.from_bytes(body[:4], "big")
             assert kind != b"E", body

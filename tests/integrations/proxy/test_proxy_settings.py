@@ -254,6 +254,41 @@ class Settings(ProxyCase):
         release.set()
         self.assertEqual(list(map(self.output_of, others)), 6 * ["4MB"])
 
+    def test_G11_a_login_whose_client_has_disconnected_releases_its_connection(self):
+        """Four logins of a user get workers, and the others wait in the queue."""
+        self.grant()
+        proxy, first, release = self.start_slow_reset("abandoned")
+
+        def is_at_limit():
+            return "limit of 20 connections" in proxy.psql("write", "", person="dev2").stderr
+
+        def start_logins(n):
+            eventually(
+                "no session is open",
+                lambda: (log := proxy.log()).count("session started") == log.count("session ended"),
+            )
+            return [self.enterContext(contextlib.closing(Client(proxy, person="dev2", waits=False))) for _ in range(n)]
+
+        def abandon(clients):
+            eventually("the waiting logins reach the limit", is_at_limit)
+            for client in clients:
+                client.close()
+            eventually("another role admits the user", lambda: proxy.psql("write", "", person="dev2").returncode == 0)
+
+        first.kill()  # This login has started the reset.
+        running = start_logins(4)
+        abandon(start_logins(16))
+        queued = start_logins(16)
+        abandon(running)
+        # The proxy buffers only a part of a long statement that arrives during the login.
+        for client, padding in zip(queued, itertools.cycle((0, 20000, 40000))):
+            client.send(query("select 1" + padding * " "))
+        release.set()
+        for client in queued:
+            self.assertEqual(client.responses(2)[-5:], ["ZI", "T", "D", "C", "ZI"])
+        self.assert_no_role_settings()
+        self.assertNotIn("cannot log in", proxy.log())
+
     def test_a_slow_reset_does_not_delay_the_exit(self):
         self.grant()
         proxy, first, _ = self.start_slow_reset("stopping")

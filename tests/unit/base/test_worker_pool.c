@@ -79,6 +79,19 @@ Test(worker_pool, G8_owners_share_the_queue_and_take_turns)
     finish_pool();
 }
 
+Test(worker_pool, a_cancelled_job_never_runs_and_releases_its_share_of_the_queue)
+{
+    start_pool(1, 4);
+    expect_eq(submit_jobs(0, 1), 1);
+    wait_started(1);
+    expect_eq(submit_jobs(1, 4), 2);
+    expect(!worker_pool_cancel(pool, &jobs[0]));
+    expect(worker_pool_cancel(pool, &jobs[--n_jobs]));
+    expect_eq(submit_jobs(1, 4), 1);
+    expect(worker_pool_cancel(pool, &jobs[--n_jobs]));
+    finish_pool();
+}
+
 Test(worker_pool, jobs_without_an_owner_can_use_the_whole_pool)
 {
     start_pool(4, 10);

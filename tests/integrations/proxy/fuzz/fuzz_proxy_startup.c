@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 struct client {
     struct stream stream;
     struct buf outcome; /* The proxy's responses, and the values that have reached the access check. */
-    bool is_closed;
+    bool is_closed, is_paused;
 };
 
 static struct proxy_settings settings = {.config = {.databases = {{.name = "orders", .resource = "db/prod/orders"},
@@ -34,7 +34,7 @@ static void record_bytes(struct client *client, const void *data, size_t len)
     CHECK(lapse_is_ok(buf_append(&client->outcome, data, len)));
 }
 
-/* The next two functions replace session_login.c, which needs a cluster and a server. */
+/* The next three functions replace session_login.c, which needs a cluster and a server. */
 void session_decide(struct proxy_session *session)
 {
     struct client *client = CONTAINER_OF(session->client, struct client, stream);
@@ -56,6 +56,12 @@ void session_decide(struct proxy_session *session)
     session->state = SESSION_LOGIN;
 }
 
+void session_cancel_login(struct proxy_session *session)
+{
+    (void)session;
+    abort();
+}
+
 void session_on_logged_in(struct proxy_session *session)
 {
     (void)session;
@@ -71,6 +77,11 @@ static lapse_result write_to_client(struct stream *stream, struct slice bytes)
     return lapse_ok();
 }
 
+static void pause_client(struct stream *stream, bool is_paused)
+{
+    CONTAINER_OF(stream, struct client, stream)->is_paused = is_paused;
+}
+
 static void close_client(struct stream *stream, const struct lapse_error *cause)
 {
     (void)cause;
@@ -80,7 +91,8 @@ static void close_client(struct stream *stream, const struct lapse_error *cause)
 /* Runs one connection, and returns its outcome, which the caller frees. */
 static struct buf run_connection(uint8_t flags, struct slice input, size_t chunk)
 {
-    static const struct stream_ops ops = {.write = write_to_client, .close = close_client};
+    static const struct stream_ops ops = {
+        .write = write_to_client, .pause_reading = pause_client, .close = close_client};
     static const struct stream_peer anonymous = {.address = "127.0.0.1:4711"},
                                     certified = {"spiffe://example.org/user/dev1", "127.0.0.1:4711"};
     struct client client = {.stream.ops = &ops};
@@ -95,7 +107,7 @@ static struct buf run_connection(uint8_t flags, struct slice input, size_t chunk
         /* Nothing that was sent in cleartext may count as a part of the encrypted stream. */
         CHECK(((struct proxy_session *)stream->owner)->input.len == 0);
         stream->handler.on_open(stream, (flags & FLAG_HAS_CERTIFICATE) != 0 ? &certified : &anonymous);
-        for (size_t at = 0; at < input.len && !client.is_closed; at += chunk)
+        for (size_t at = 0; at < input.len && !client.is_closed && !client.is_paused; at += chunk)
             stream->handler.on_data(stream, slice_of(input.data + at, min_u64(chunk, input.len - at)));
     }
     stream->handler.on_close(stream, &(struct lapse_error){.code = LAPSE_OK});
