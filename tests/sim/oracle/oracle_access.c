@@ -505,6 +505,12 @@ void access_event(struct governance_model *model, const struct store_event *even
         check_activated(model, event);
         break;
     case STORE_EVENT_USED:
+        /* A use does not name its resource. The enforcement point applies a lock on a part of the grant's subtree. */
+        if (is_locked(model, event, event->grant->subject, (struct slice){0}) ||
+            governed_is_wholly_locked(model, event->revision, event->time_ms, event->grant->resource)) {
+            fail_event(model, event, "it is locked");
+        }
+        break;
     case STORE_EVENT_SESSION_STARTED:
         if (is_locked(model, event, event->grant->subject, event->grant->resource)) {
             fail_event(model, event, "it is locked");

@@ -148,6 +148,18 @@ const struct lock_span *governed_lock(const struct governance_model *model, uint
     return NULL;
 }
 
+bool governed_is_wholly_locked(const struct governance_model *model, uint64_t revision, int64_t time_ms,
+                               struct slice resource)
+{
+    for (const struct lock_span *span = model->locks; span < model->locks + model->n_locks; span++) {
+        if (span->kind == LOCK_RESOURCE && resource_covers(slice_str(span->target), resource) &&
+            is_span_in_force(span, revision, time_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- Policies ----------------------------------------------------------------------------------------------------- */
 
 static void remove_policy(struct governance_model *model, struct slice name)

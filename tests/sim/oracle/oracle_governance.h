@@ -98,6 +98,9 @@ bool governed_matches(struct slice pattern, struct slice principal);
  * resource is ignored. */
 const struct lock_span *governed_lock(const struct governance_model *model, uint64_t revision, int64_t time_ms,
                                       struct slice subject, struct slice resource);
+/* Returns whether a lock at `revision` covers all of the resource, which may be a subtree. */
+bool governed_is_wholly_locked(const struct governance_model *model, uint64_t revision, int64_t time_ms,
+                               struct slice resource);
 
 /* --- oracle_logins.c ---------------------------------------------------------------------------------------------- */
 
