@@ -1,8 +1,8 @@
 /* Hints are sent in rounds, which limit the rate at which clients move. A round first serves the enforcement points
  * that a revocation waits for, and then the clients that are not enforcement points. Points with a second stream come
- * last: they delay no revocation, but their uses and exposure reports need a first stream. Other points receive no
- * hint: their leases outlast a short outage of their node, and they reconnect elsewhere by themselves after a long
- * outage. */
+ * last: they delay no revocation, but their uses and exposure reports need a first stream. They do not move during a
+ * short pause of their node. Other points receive no hint: their leases outlast a short outage of their node, and they
+ * reconnect elsewhere by themselves after a long outage. */
 #include "node/edge/standby.h"
 
 #include <stdlib.h>
@@ -18,6 +18,9 @@
 #define HINTS_PER_ROUND 20u
 /* A client may ignore a hint, for example during a snapshot. It receives another one after this time. */
 #define HINT_REPEAT_MS 250
+/* Time for which a point with a second stream stays at a silent node. After a move, it has no second stream until its
+ * next handshake, so a failure of its new node would delay revocations. */
+#define STAY_MS 100
 #define QUERY_TIMEOUT_MS 1000
 #define CAPACITY_CHECKS_PER_TICK 64u
 
@@ -28,6 +31,7 @@ struct standby {
     bool is_point;
     struct random_id instance; /* Valid if `is_point`. */
     int64_t next_hint_ms;      /* Boot time before which no hint is sent. */
+    int64_t silent_since_ms;   /* Boot time of the first round that found the primary node silent, or 0. */
 };
 
 static void remove_standby(struct edge *edge, struct standby *standby)
@@ -67,13 +71,16 @@ static bool is_awaited(const struct standby *standby, struct slice awaited)
 enum hint_priority { HINT_AWAITED_POINT, HINT_OTHER_CLIENT, HINT_SECOND_STREAM, HINT_NEVER };
 
 /* `awaited` lists the points that a revocation waits for. */
-static enum hint_priority find_priority(const struct standby *standby, struct slice awaited)
+static enum hint_priority find_priority(const struct standby *standby, struct slice awaited, int64_t now_ms)
 {
+    const bool has_second_stream = edge_connection_of(standby->call)->has_second_stream;
     if (!standby->is_point)
         return HINT_OTHER_CLIENT;
+    if (has_second_stream && (standby->silent_since_ms == 0 || now_ms - standby->silent_since_ms < STAY_MS))
+        return HINT_NEVER;
     if (is_awaited(standby, awaited))
         return HINT_AWAITED_POINT;
-    return edge_connection_of(standby->call)->has_second_stream ? HINT_SECOND_STREAM : HINT_NEVER;
+    return has_second_stream ? HINT_SECOND_STREAM : HINT_NEVER;
 }
 
 /* Sends at most `budget` hints to the clients of one priority. Returns the unused budget. */
@@ -85,7 +92,7 @@ static uint32_t send_hints(struct edge *edge, enum hint_priority priority, struc
          standby = next) {
         next = TAILQ_NEXT(standby, entry);
         if (now_ms < standby->next_hint_ms || !core_is_node_silent(edge->core, standby->primary_node) ||
-            find_priority(standby, awaited) != priority)
+            find_priority(standby, awaited, now_ms) != priority)
             continue;
         budget--;
         standby->next_hint_ms = now_ms + HINT_REPEAT_MS;
@@ -131,10 +138,18 @@ static bool query_awaited(struct edge *edge, const struct standby *point)
 static void start_round(uv_timer_t *timer)
 {
     struct edge *edge = timer->data;
-    const struct standby *standby, *affected = NULL;
-    TAILQ_FOREACH (standby, &edge->standbys.streams, entry)
-        if ((affected == NULL || !affected->is_point) && core_is_node_silent(edge->core, standby->primary_node))
+    const int64_t now_ms = clock_boot_ms();
+    struct standby *standby, *affected = NULL;
+    TAILQ_FOREACH (standby, &edge->standbys.streams, entry) {
+        if (!core_is_node_silent(edge->core, standby->primary_node)) {
+            standby->silent_since_ms = 0;
+            continue;
+        }
+        if (standby->silent_since_ms == 0)
+            standby->silent_since_ms = now_ms;
+        if (affected == NULL || !affected->is_point)
             affected = standby;
+    }
     if (affected != NULL && !(affected->is_point && query_awaited(edge, affected)))
         finish_round(edge, slice_of(NULL, 0));
 }

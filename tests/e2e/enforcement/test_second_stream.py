@@ -3,6 +3,7 @@
 import itertools
 import os
 import queue
+import time
 import unittest
 
 from tests.support.harness import Cluster, eventually, grpc, messages, principal, refused
@@ -200,3 +201,17 @@ class Disabled(Case):
 
     def test_the_node_refuses_it(self):
         self.assert_refused(Code.FAILED_PRECONDITION, "limits.second-streams")
+
+
+class FrozenNode(Case):
+    settings = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 20}
+
+    def test_the_point_stays_for_the_first_100_ms_of_silence(self):
+        stream = self.open_stream()
+        began = time.monotonic()
+        self.cluster.request_active(node=self.first_node)  # The node responds to the leader after `began`.
+        self.first_node.pause()
+        self.addCleanup(self.first_node.resume)
+        self.assertEqual(next(stream.hints), b"")
+        # The node counts as silent after a quarter of the election timeout.
+        self.assertGreaterEqual(time.monotonic() - began, 0.25 + 0.099)
