@@ -127,6 +127,18 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
+  # The leader's pauses cause eight elections, which do not count. Five failures follow.
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_raft_elections_total{instance="node1"}', values: 0+1x8 8x10 9+1x4}
+      - {series: 'lapse_raft_needless_elections_total{instance="node1"}', values: 0+1x8 8x15}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseFrequentElections",alertstate="firing"})'
+        eval_time: 23m
+      - expr: 'count(ALERTS{alertname="LapseFrequentElections",alertstate="firing"})'
+        eval_time: 24m
+        exp_samples: [{labels: '{}', value: 1}]
+
   - interval: 1m
     input_series:
       - {series: 'lapse_raft_false_leader_suspicions_total{instance="node1"}', values: 0x9 1x60}

@@ -115,8 +115,9 @@ groups:
           description: *view
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsewarningfinding'
 
+      # A needless election doubles the timeout that has caused it, so those elections limit themselves.
       - alert: LapseFrequentElections
-        expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) >= 5
+        expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) - max by (cluster) (increase(lapse_raft_needless_elections_total[1h]) or 0 * lapse_raft_elections_total) >= 5
         labels: {severity: warning}
         annotations:
           summary: The cluster has held at least 5 elections in the last hour.

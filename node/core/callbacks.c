@@ -146,6 +146,8 @@ static void on_leadership(void *arg, enum replica_state state, uint64_t leader, 
     handlers_on_leadership(core->handlers, leader);
     leases_on_leadership(core->leases, state, leader, term);
     log_info("leadership", LOG_STR("state", names[state]), LOG_U64("leader", leader), LOG_U64("term", term));
+    if (state == REPLICA_CANDIDATE && context_get_status(&core->context).started_term_on_demand)
+        log_info("election started on demand", LOG_U64("term", term));
 }
 
 static void on_members(void *arg, const struct replica_member *members, uint32_t n)

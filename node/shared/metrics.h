@@ -23,7 +23,11 @@
     X(METRIC_HINTS_BEGUN, counter, "lapse_raft_early_elections_total",                                                 \
       "Number of elections that this node started early because it suspected a leader failure")                        \
     X(METRIC_HINTS_WRONG, counter, "lapse_raft_false_leader_suspicions_total",                                         \
-      "Number of times that a suspected leader was still running")                                                     \
+      "Number of times that the leader refused connections although it was still running")                             \
+    X(METRIC_ELECTIONS_ON_DEMAND, counter, "lapse_raft_on_demand_elections_total",                                     \
+      "Number of elections that this node started because its short timeout for a silent leader had expired")          \
+    X(METRIC_ELECTIONS_NEEDLESS, counter, "lapse_raft_needless_elections_total",                                       \
+      "Number of elections that replaced a briefly silent leader, and doubled this node's timeout")                    \
     X(METRIC_SNAPSHOTS_TAKEN, counter, "lapse_snapshots_taken_total", "Number of snapshots created")                   \
     X(METRIC_SNAPSHOTS_INSTALLED, counter, "lapse_snapshots_installed_total",                                          \
       "Number of snapshots received from a leader")                                                                    \

@@ -45,7 +45,7 @@ struct consensus *consensus_new(const struct consensus_options *options, const s
     raft_set_max_catch_up_rounds(&core->raft, CATCH_UP_ROUNDS);
     raft_set_max_catch_up_round_duration(&core->raft, CATCH_UP_ROUND_MS);
     consensus_early_init(core);
-    core->silence = (struct failure_detector){.longest_ms = {0, core->raft.election_timeout}};
+    consensus_detector_init(core);
     return core;
 }
 
@@ -268,6 +268,7 @@ static int consensus_step(struct consensus *core, int64_t now_ms, struct raft_ev
             core->commit = core->raft.commit_index;
         refresh_members(core, changed);
         consensus_early_watch(core, now_ms);
+        consensus_detector_watch(core, now_ms);
     }
     return rv;
 }
@@ -397,7 +398,7 @@ static int64_t timeout_due_ms(const struct consensus *core)
 
 int64_t consensus_due_ms(const struct consensus *core)
 {
-    int64_t timeout = timeout_due_ms(core), silence = consensus_silence_due_ms(core);
+    int64_t timeout = timeout_due_ms(core), silence = consensus_detector_due_ms(core);
     return timeout < silence ? timeout : silence;
 }
 
@@ -436,9 +437,10 @@ lapse_result consensus_tick(struct consensus *core, int64_t now_ms, struct lapse
     struct raft_update update;
     lapse_result result = consensus_run(core, now_ms, &event, &update, "a timeout", error);
     /* libraft: its next timeout stays in the past while the configuration includes a spare (a member that does not
-     * receive the log) that it no longer replicates to. Wait for a heartbeat interval instead of spinning. */
+     * receive the log) that it no longer replicates to. Wait instead of spinning, but only for a fifth of the heartbeat
+     * interval, because a heartbeat that is due meanwhile must still arrive within the followers' short timeout. */
     if ((int64_t)raft_timeout(&core->raft) <= now_ms)
-        core->quiet_until_ms = now_ms + core->options.heartbeat_ms;
+        core->quiet_until_ms = now_ms + (core->options.heartbeat_ms + 4) / 5;
     return result;
 }
 

@@ -69,7 +69,7 @@ void consensus_set_election_length(struct consensus *core, uint32_t length_ms);
  * election timeout. A message from the leader cancels the early election. Returns false if the hint is ignored, because
  * `id` is not the leader or hints are arriving too often. */
 bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id);
-/* Call this after consensus_leader_gone has returned true. A faster follower may already have requested a pre-vote,
+/* Call this after this node has abandoned its leader. A faster follower may already have requested a pre-vote,
  * which this node rejected because it still had a leader. This function processes that request again, as if the network
  * had duplicated it, so that the candidate need not wait for its next attempt. The errors are those of
  * consensus_receive. */
@@ -77,15 +77,21 @@ lapse_result consensus_reconsider_pre_vote(struct consensus *core, int64_t now_m
                                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Records that a frame has arrived from node `from`. */
 void consensus_record_contact(struct consensus *core, int64_t now_ms, uint64_t from);
-/* Returns the leader's ID if it has been silent for too long, in which case the caller calls consensus_leader_gone.
- * Otherwise it returns 0. `vote_requested` means that another node has requested a vote and thus also suspects the
- * leader, which halves the timeout. */
-uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool vote_requested);
+/* States whether a revocation waits for the leader, in which case a follower applies its short timeout. `cost_ms` is
+ * the expected duration of an election, or UINT32_MAX if it is unknown. */
+void consensus_set_demand(struct consensus *core, int64_t now_ms, bool is_waiting, uint32_t cost_ms);
+/* Acts like consensus_leader_gone if the leader has been silent for too long, and returns whether it has abandoned the
+ * leader. `vote_request` is a VOTE_REQUEST frame that has just arrived, or NULL. Its sender also suspects the leader,
+ * which shortens the timeouts. */
+bool consensus_abandon_silent_leader(struct consensus *core, int64_t now_ms, const struct message *vote_request);
+/* Counters since the start. */
 struct consensus_hints {
-    uint64_t taken;
-    /* Number of accepted hints (that the leader has exited) after which this node became a candidate. */
-    uint64_t begun;
-    uint64_t wrong; /* Number of accepted hints that were wrong: this node then followed the same leader again. */
+    uint64_t taken;          /* Accepted hints of any kind. */
+    uint64_t begun;          /* Accepted hints after which this node became a candidate. */
+    uint64_t wrong;          /* Hints of an exit after which this node followed the same leader again. */
+    uint64_t on_demand;      /* Terms that this node started because its short timeout had expired. */
+    uint64_t needless;       /* Elections that replaced a briefly silent leader, and doubled the short timeout. */
+    uint64_t on_demand_term; /* The latest term that `on_demand` has counted, or 0. */
 };
 struct consensus_hints consensus_hints(const struct consensus *core);
 

@@ -1,5 +1,4 @@
-/* Early elections. A follower that receives a hint that its leader's process has exited does not wait for the election
- * timeout.
+/* Early elections. A follower that has a hint that its leader has failed does not wait for the election timeout.
  *
  *   normal --hint--> early --a leader is known, or the window expires--> normal
  *
@@ -14,22 +13,25 @@
  * *spread*) for each voter with a lower ID, and restarts that wait when it grants a vote. If the first candidate loses
  * because its log is shorter, the next one follows. During the window of the early election (WINDOW_SPREADS), a failed
  * candidate retries after a random delay of one to three spreads. The spread doubles with each term that has no
- * leader. */
+ * leader. A follower on which a revocation waits starts before all others, because idle followers suspect the leader
+ * only after its request. */
 #include "base/check.h"
 #include "base/minmax.h"
 #include "raft/consensus/consensus_internal.h"
 
-/* Delay between the hint that the leader has exited and the first candidate's election. The other followers may detect
- * the failure up to this much later. */
+/* Delay between a hint and the first candidate's election. The other followers may detect the failure up to this much
+ * later. */
 #define FIRST_DELAY_MS 3u
+/* That delay on a follower on which a revocation waits. */
+#define DEMAND_DELAY_MS 1u
 #define SPREAD_MS_MIN 10u
 /* Minimum length of the period in which early elections apply, in multiples of one election's duration (the spread). It
  * is enough for two voters' turns and two retries. The period also lasts at least two election timeouts. */
 #define WINDOW_SPREADS 8
-/* Burst size of the rate limit on hints that the leader has exited. The limit is one hint per election timeout. */
+/* Burst size of the rate limit on each kind of hint. The limit is one hint per election timeout. */
 #define HINT_BURST 4
-/* Backoff after a wrong hint that the leader has exited. No hint is accepted during the backoff, which doubles with
- * each consecutive wrong hint. */
+/* Backoff after a wrong hint. No hint of the same kind is accepted during the backoff, which doubles with each
+ * consecutive wrong hint. */
 #define BACKOFF_MS_MIN 1000u
 #define BACKOFF_MS_MAX 60000u
 
@@ -44,8 +46,9 @@ static uint32_t random_between(struct early_election *early, uint32_t low, uint3
 
 void consensus_early_init(struct consensus *core)
 {
-    core->early =
-        (struct early_election){.spread_ms = SPREAD_MS_MIN, .backoff_ms = BACKOFF_MS_MIN, .random = core->options.seed};
+    core->early = (struct early_election){.spread_ms = SPREAD_MS_MIN, .random = core->options.seed};
+    for (int hint = 0; hint < LIMITED_HINTS; hint++)
+        core->early.limits[hint].backoff_ms = BACKOFF_MS_MIN;
 }
 
 struct consensus_hints consensus_hints(const struct consensus *core)
@@ -86,25 +89,47 @@ void consensus_set_election_length(struct consensus *core, uint32_t length_ms)
     core->raft.election_timeout = length_ms > timeout_ms ? length_ms : timeout_ms;
 }
 
-bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id)
+static bool is_on_demand(enum early_hint hint)
+{
+    return hint == HINT_OWN_DEMAND || hint == HINT_DEMAND_OF_PEER;
+}
+
+/* Consumes one hint from the limit's budget. Returns false if the budget is used up. */
+static bool consume_budget(struct hint_limit *limit, int64_t now_ms, int64_t election_ms)
+{
+    if (limit->booked_ms - now_ms > (HINT_BURST - 1) * election_ms)
+        return false;
+    limit->booked_ms = max_i64(limit->booked_ms, now_ms) + election_ms;
+    return true;
+}
+
+bool consensus_early_begin(struct consensus *core, int64_t now_ms, enum early_hint hint)
 {
     struct early_election *early = &core->early;
-    uint32_t election_ms = core->options.election_timeout_ms;
-    if (core->raft.state != RAFT_FOLLOWER || core->raft.snapshot.installing || id == 0 ||
-        consensus_leader(core) != id ||
-        core->early.booked_ms - now_ms > (HINT_BURST - 1) * (int64_t)core->options.election_timeout_ms)
+    const int64_t election_ms = core->options.election_timeout_ms;
+    CHECK(core->raft.state == RAFT_FOLLOWER && consensus_leader(core) != 0);
+    if (core->raft.snapshot.installing ||
+        (!is_on_demand(hint) && !consume_budget(&early->limits[hint], now_ms, election_ms)))
         return false;
-    int64_t window_ms = 2 * (int64_t)election_ms, far_ms = WINDOW_SPREADS * (int64_t)early->spread_ms;
-    early->until_ms = now_ms + (window_ms > far_ms ? window_ms : far_ms);
-    early->leader = id;
+    early->until_ms = now_ms + max_i64(2 * election_ms, WINDOW_SPREADS * (int64_t)early->spread_ms);
+    early->hint = hint;
+    early->leader = consensus_leader(core);
     early->term = consensus_term(core);
-    early->booked_ms = (early->booked_ms > now_ms ? early->booked_ms : now_ms) + election_ms;
     early->begun = false;
     early->hints.taken++;
     consensus_forget_leader(core);
     core->raft.election_timer_start = (raft_time)now_ms;
-    early->delay_ms = FIRST_DELAY_MS + count_lower_voters(core, id) * early->spread_ms;
-    set_timeout(core, early->delay_ms);
+    early->delay_ms = FIRST_DELAY_MS + count_lower_voters(core, early->leader) * early->spread_ms;
+    set_timeout(core, hint == HINT_OWN_DEMAND ? DEMAND_DELAY_MS : early->delay_ms);
+    return true;
+}
+
+bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id)
+{
+    if (core->raft.state != RAFT_FOLLOWER || id == 0 || consensus_leader(core) != id ||
+        !consensus_early_begin(core, now_ms, HINT_EXIT))
+        return false;
+    consensus_detector_watch(core, now_ms);
     return true;
 }
 
@@ -126,13 +151,29 @@ static void evaluate_hint(struct consensus *core, int64_t now_ms)
     struct early_election *early = &core->early;
     bool wrong = consensus_leader(core) == early->leader && consensus_term(core) == early->term;
     early->leader = 0;
+    if (is_on_demand(early->hint))
+        return;
+    struct hint_limit *limit = &early->limits[early->hint];
     if (!wrong) {
-        early->backoff_ms = BACKOFF_MS_MIN;
+        limit->backoff_ms = BACKOFF_MS_MIN;
         return;
     }
-    early->hints.wrong++;
-    early->booked_ms = now_ms + early->backoff_ms + HINT_BURST * (int64_t)core->options.election_timeout_ms;
-    early->backoff_ms = early->backoff_ms < BACKOFF_MS_MAX / 2 ? early->backoff_ms * 2 : BACKOFF_MS_MAX;
+    early->hints.wrong += early->hint == HINT_EXIT;
+    limit->booked_ms = now_ms + limit->backoff_ms + HINT_BURST * (int64_t)core->options.election_timeout_ms;
+    limit->backoff_ms = min_u32(2 * limit->backoff_ms, BACKOFF_MS_MAX);
+}
+
+static void count_election(struct consensus *core)
+{
+    struct early_election *early = &core->early;
+    const uint64_t term = consensus_term(core);
+    early->hints.begun += !early->begun;
+    early->begun = true;
+    if (is_on_demand(early->hint) && term > early->term && term > early->hints.on_demand_term &&
+        core->raft.voted_for == core->options.node_id) {
+        early->hints.on_demand++;
+        early->hints.on_demand_term = term;
+    }
 }
 
 /* libraft: a follower does not start an election while entries are being persisted. */
@@ -160,10 +201,8 @@ void consensus_early_watch(struct consensus *core, int64_t now_ms)
         evaluate_hint(core, now_ms);
     if (early->until_ms == 0)
         return;
-    if (core->raft.state != RAFT_FOLLOWER && !early->begun) {
-        early->begun = true;
-        early->hints.begun++;
-    }
+    if (core->raft.state != RAFT_FOLLOWER)
+        count_election(core);
     /* The window must outlast the pending syncs, or a whole election timeout would follow them. */
     if (is_waiting_for_disk(core))
         early->until_ms = max_i64(early->until_ms, now_ms + WINDOW_SPREADS * (int64_t)early->spread_ms);

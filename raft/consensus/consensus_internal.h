@@ -14,37 +14,70 @@
 
 #include "raft/consensus/consensus.h"
 
-/* State of the early elections that follow a hint that the leader has exited (consensus_early_election.c). */
+/* A sign that the leader has failed. The first two have a rate limit, and the short timeout limits the others. */
+enum early_hint {
+    HINT_EXIT,          /* The leader's port refuses connections. */
+    HINT_SILENCE,       /* The normal timeout has expired. */
+    HINT_OWN_DEMAND,    /* The short timeout has expired while a revocation waits on this node. */
+    HINT_DEMAND_OF_PEER /* The short timeout has expired after another node's pre-vote request. */
+};
+#define LIMITED_HINTS (HINT_SILENCE + 1)
+
+/* State of the early elections that follow a hint (consensus_early_election.c). */
 struct early_election {
     int64_t until_ms; /* End of the window in which early elections set the timeout, or 0. */
     unsigned timeout_ms;
     uint32_t spread_ms, delay_ms;
-    int64_t pre_vote_ms; /* Time at which this node last requested pre-votes. */
-    bool begun;          /* This node has become a candidate since the hint that the leader has exited. */
+    int64_t pre_vote_ms;  /* Time at which this node last requested pre-votes. */
+    bool begun;           /* This node has become a candidate since the hint. */
+    enum early_hint hint; /* The latest accepted hint. */
     /* The latest pre-vote request that arrived while this node still had a leader. `from` is 0 if there is none. */
     struct {
         uint64_t from;
         int64_t received_ms;
         struct message message;
     } premature;
-    /* The leader that the latest hint reported as exited, and its term. They are kept until the next known leader shows
+    /* The leader that the latest hint reported as failed, and its term. They are kept until the next known leader shows
      * whether the hint was right, and `leader` is 0 afterwards. */
     uint64_t leader, term;
-    int64_t booked_ms; /* Rate limit: accepted hints have consumed the budget up to this time. */
-    uint32_t backoff_ms;
+    /* Each kind of hint has its own limit, so that a wrong suspicion does not delay the reaction to an exit. */
+    struct hint_limit {
+        int64_t booked_ms; /* Accepted hints have consumed the budget up to this time. */
+        uint32_t backoff_ms;
+    } limits[LIMITED_HINTS];
     uint64_t random;
     struct consensus_hints hints;
 };
 
+/* The silence of one leader. */
+struct silence {
+    uint64_t leader, term; /* `leader` is 0 if there is none. */
+    uint32_t ms;           /* Time without a frame from the leader, measured up to the detector's `checked_ms`. */
+    bool is_suspected;     /* During this silence, this node has abandoned the leader or received a pre-vote request. */
+};
+
+/* The inputs and the history of the short timeout. */
+struct election_demand {
+    bool is_waiting;      /* A revocation waits for the leader. */
+    uint32_t cost_ms;     /* Expected duration of an election. */
+    int64_t earliest_ms;  /* The short timeout does not expire before this time. */
+    uint32_t doublings;   /* Number of recent wrong suspicions. */
+    int64_t changed_ms;   /* Time of the last wrong suspicion or halving. */
+    int64_t contact_ms;   /* Time of the last frame from any node. */
+    uint64_t paused_term; /* The term in which this node has paused as the leader, or 0. */
+    int64_t paused_ms;    /* End of that pause. */
+};
+
 /* State for detecting a leader that has stopped sending frames (consensus_failure_detector.c). */
 struct failure_detector {
-    uint64_t leader; /* The leader that this node follows or has just abandoned, or 0. */
-    uint32_t ms;     /* Time without a frame from the leader, measured up to `checked_ms`. */
+    struct silence current; /* The leader that this node follows. */
+    struct silence former;  /* A suspected leader, until it sends a frame or an election timeout has passed. */
     int64_t checked_ms;
-    /* The longest gap between two frames after which the leader continued, in the current and in the previous
+    /* The longest gap between two frames after which a leader continued, in the current and in the previous
      * measurement window. */
     uint32_t longest_ms[2];
     int64_t until_ms; /* End of the current window, or 0 before the first frame from a leader. */
+    struct election_demand demand;
 };
 
 /* State of this node's latest vote (consensus_vote.c). */
@@ -81,7 +114,7 @@ struct consensus {
     bool is_announcement; /* The current step handles an APPEND that has no entries and advances the commit index. */
     struct election election;
     struct early_election early;
-    struct failure_detector silence;
+    struct failure_detector detector;
     /* The entries of the current step, in libraft's and in Lapse's representation. */
     struct raft_entry *step_entries;
     struct log_entry *step_content;
@@ -121,6 +154,9 @@ bool consensus_defer_timeout(struct consensus *core, int64_t now_ms);
 
 /* --- consensus_early_election.c ----------------------------------------------------------------------------------- */
 void consensus_early_init(struct consensus *core);
+/* Makes a follower forget its leader, and schedules an election. Returns false if the hint is ignored, because its rate
+ * limit is exceeded or a snapshot is being installed. */
+bool consensus_early_begin(struct consensus *core, int64_t now_ms, enum early_hint hint);
 /* Starts this node's early election sooner, because this node has rejected a candidate with a lower ID, for which it
  * would otherwise wait. */
 void consensus_early_skip_delay(struct consensus *core, uint64_t candidate);
@@ -128,7 +164,10 @@ void consensus_early_skip_delay(struct consensus *core, uint64_t candidate);
 void consensus_early_watch(struct consensus *core, int64_t now_ms);
 
 /* --- consensus_failure_detector.c --------------------------------------------------------------------------------- */
+void consensus_detector_init(struct consensus *core);
 /* Returns when to check next whether the leader has stopped sending frames. */
-int64_t consensus_silence_due_ms(const struct consensus *core);
+int64_t consensus_detector_due_ms(const struct consensus *core);
+/* Follows changes of the leader and the term. Call it after every step, and after consensus_early_begin. */
+void consensus_detector_watch(struct consensus *core, int64_t now_ms);
 
 #endif

@@ -236,12 +236,18 @@ struct replica_peer_status replica_get_peer_status(const struct replica *replica
     return (struct replica_peer_status){0};
 }
 
+int64_t replica_measure_due_us(const struct replica *replica)
+{
+    if (members_find(consensus_members(replica->core), replica->options.node_id) == NULL)
+        return INT64_MAX; /* A removed node measures no round trips. */
+    return replica->measured_us == 0 ? 0 : replica->measured_us + MEASURE_EVERY_US;
+}
+
 void replica_measure(struct replica *replica)
 {
     const struct members *members = consensus_members(replica->core);
-    bool is_early = replica->measured_us != 0 && replica->now.boot_us - replica->measured_us < MEASURE_EVERY_US;
-    if (is_early || members_find(members, replica->options.node_id) == NULL)
-        return; /* A removed node measures no round trips. */
+    if (replica->now.boot_us < replica_measure_due_us(replica))
+        return;
     replica->measured_us = replica->now.boot_us;
     for (uint32_t i = 0; i < members->n; i++) {
         struct message probe = {.type = MESSAGE_PROBE};

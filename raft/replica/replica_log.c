@@ -2,10 +2,13 @@
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 /* Maximum time for which entries that were read from the disk stay in memory until a follower's link has carried
  * them. */
 #define RELOADED_US_MAX (2000ll * 1000)
+/* Each sync has the weight 1 / SYNC_SAMPLES in the moving average. */
+#define SYNC_SAMPLES 8
 
 struct storage_job *replica_job(enum storage_job_type type)
 {
@@ -44,6 +47,14 @@ static void record_completed_write(struct replica *replica)
     replica->disk.stalled_us = 0;
 }
 
+static void record_sync(struct disk_watch *disk, int64_t took_us)
+{
+    /* One pause of the disk or of this process must not distort the average. A lasting change still raises it. */
+    const int64_t sample_us = min_i64(took_us, 4 * disk->sync_us + 1000);
+    const int64_t average_us = disk->sync_us + (sample_us - disk->sync_us) / SYNC_SAMPLES;
+    disk->sync_us = max_i64(disk->sync_us == 0 ? took_us : average_us, 1);
+}
+
 void replica_persist_vote(void *arg, uint64_t term, uint64_t voted_for)
 {
     struct replica *replica = arg;
@@ -77,6 +88,7 @@ void replica_persist_entries(void *arg, uint64_t index)
     job->index = index;
     job->n_entries = (uint32_t)n;
     job->entries = tail_copy(tail, index, job->n_entries);
+    job->tag = (uint64_t)replica->now.boot_us;
     submit_job(replica, job);
 }
 
@@ -110,6 +122,7 @@ void replica_log_done(struct replica *replica, struct storage_job *job)
         break;
     case STORAGE_APPEND:
         record_completed_write(replica);
+        record_sync(&replica->disk, replica->now.boot_us - (int64_t)job->tag);
         result = consensus_persisted(replica->core, replica_now_ms(replica), job->index, job->entries, job->n_entries,
                                      &error);
         if (replica_survived(replica, result, &error))

@@ -48,6 +48,12 @@ uint32_t store_barriers_open(const struct store *store)
     return store->barriers.open.n;
 }
 
+int64_t store_newest_open_barrier_ms(const struct store *store)
+{
+    const struct barriers *barriers = &store->barriers;
+    return barriers->open.n == 0 ? 0 : (int64_t)u48_get(barrier_at(barriers, barriers->open.newest)->time_ms);
+}
+
 bool store_barrier_next_open(const struct store *store, uint64_t after, struct barrier *barrier)
 {
     const struct barriers *barriers = &store->barriers;

@@ -395,9 +395,10 @@ _issued = {}
 
 
 class Cluster:
-    # With these timeouts, a busy or briefly paused machine causes no leader change during a test, and an idle cluster
-    # uses half as much CPU time as with the defaults. A file that tests elections uses the fixture `default_timing`.
-    timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
+    # With these timeouts, a busy machine causes no leader change during a test, and an idle cluster uses half as much
+    # CPU time as with the defaults. The long heartbeat raises the short timeout of a waiting revocation to 375 ms. A
+    # file that tests elections uses the fixture `default_timing`.
+    timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 250}
 
     def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False, starter=False):
         """Prepares a cluster, which starts when the `with` block is entered.

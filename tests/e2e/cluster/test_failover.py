@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.slow]
 # machine.
 LONG_ELECTION_TIMEOUT = {"raft-election-timeout-ms": 5000, "raft-heartbeat-ms": 50}
 # For this many seconds, a new follower is still learning the usual gaps between messages, and waits for the full
-# election timeout. See LEARN_MS in raft/consensus/consensus_failure_detector.c.
+# election timeout. See FIRST_WINDOW_MS in raft/consensus/consensus_failure_detector.c.
 LEARN_S = 60
 
 
@@ -134,6 +134,19 @@ class Failover(unittest.TestCase):
             old.resume()
             cluster.wait_ready()
             cluster.assert_one_history()
+
+    def test_a_waiting_revocation_replaces_a_frozen_leader_on_demand(self):
+        # The short timeout is 1.2 s. Without a revocation, a new follower would wait for 12 s.
+        with Cluster(settings={"raft-election-timeout-ms": 12000, "raft-heartbeat-ms": 500}) as cluster:
+            old = cluster.leader()
+            others = [node for node in cluster.nodes if node is not old]
+            grant = cluster.request_active(node=others[1])
+            old.pause()
+            cluster.grants("operator", "Revoke", grant_id=grant.id, reason="over", node=others[1])
+            eventually("the election is counted", lambda: sum_of(others, "lapse_raft_on_demand_elections_total") > 0)
+            self.assertIn("election started on demand", others[0].log() + others[1].log())
+            self.assertEqual(sum_of(others, "lapse_raft_false_leader_suspicions_total"), 0)
+            old.resume()
 
 
 class IdleHedgeRelay:

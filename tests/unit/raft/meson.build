@@ -2,6 +2,7 @@
 unit_programs += {'raft': [files(
   'consensus/test_consensus_early_election.c',
   'consensus/test_consensus_election.c',
+  'consensus/test_consensus_failure_detector.c',
   'log/log_fixture.c',
   'log/test_backup_file.c',
   'log/test_disk_thread.c',

@@ -24,11 +24,14 @@ struct fixture_node {
     struct log *log;
     struct replica *replica; /* NULL while the node is down. */
     struct storage_job *jobs, **jobs_end;
+    struct fixture_frame *unread; /* The frames that arrived during a pause, oldest first. */
     int64_t wall_offset_ms;
     bool wall_is_unset;               /* The kernel does not report the wall clock as synchronized. */
     const struct clock_memory *clock; /* Clock state from an earlier process in this boot, or NULL after a reboot. */
     bool cut_off;                     /* The node neither sends nor receives frames. */
     bool is_mute;                     /* The node receives frames, but its own frames are lost. */
+    uint64_t unreachable_id;          /* The frames between the node and this other node are lost. */
+    bool is_paused;                   /* The node does not run. Frames for it wait until it runs again. */
     bool hold_disk;
     /* Duration of a sync, or 0. As on a real disk, adjacent jobs of one type share a write, and a vote has two
      * syncs. */
@@ -67,6 +70,7 @@ struct fixture {
     uint64_t segment_bytes; /* 0 selects the default size. */
     struct fixture_frame *frames, **frames_end;
     uint64_t frames_sent, turn_frames_sent;
+    uint64_t probes_sent; /* Number of PROBE and PROBE_ACK frames, with which all nodes measure round trips. */
 };
 
 /* Creates `n` nodes, of which `voters` form the initial cluster. The others have empty disks. No node is started. */
@@ -79,6 +83,9 @@ void fixture_start_all(struct fixture *fixture);
 
 /* Runs the cluster for `ms` of virtual time. */
 void fixture_run(struct fixture *fixture, int64_t ms);
+/* Runs the cluster for `ms` while the node is paused, as with SIGSTOP. Afterwards, its timers fire before it reads the
+ * frames that have arrived. */
+void fixture_pause(struct fixture_node *node, int64_t ms);
 /* Runs the node's oldest pending disk job, even if it is held back. Returns false if there is none. */
 bool fixture_do_job(struct fixture_node *node);
 /* Runs until one node is leader and all other running nodes follow it. Fails the test after 5 s of virtual time. */

@@ -536,10 +536,12 @@ Test(early_election, a_leader_sends_30_heartbeats_per_second_to_each_distant_nod
 {
     struct fixture *fixture = far_apart(3);
     fixture_leader(fixture);
-    uint64_t before = fixture->frames_sent;
+    fixture->frames_sent = fixture->probes_sent = 0;
     fixture_run(fixture, 1000);
     /* Heartbeats to two nodes, and their responses. */
-    expect_geq(fixture->frames_sent - before, 4 * 25);
-    expect_leq(fixture->frames_sent - before, 4 * 35);
+    expect_geq(fixture->frames_sent - fixture->probes_sent, 4 * 25);
+    expect_leq(fixture->frames_sent - fixture->probes_sent, 4 * 31);
+    /* Each node probes the other two four times, and they respond. */
+    expect_leq(fixture->probes_sent, 3 * 2 * 4 * 2);
     fixture_free(fixture);
 }
