@@ -114,6 +114,25 @@ static void schedule_grant(int64_t start_ms)
     scheduled_start_ms = start_ms;
 }
 
+void availability_revoke_once(void)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    struct lapse_mutation result;
+    struct lapse_error error;
+    struct lapse_client *client = requesters[sim_below(REQUESTERS)];
+    const struct lapse_request_args args = {
+        .subject = LOAD_SUBJECT_PREFIX "load", .justification = "a build", .duration_ms = HOUR_MS};
+    const struct lapse_end_args revocation = {.grant_id = id, .reason = "the build has finished"};
+    if (!request_grant(client, args, id)) {
+        oracle_report(AVAILABLE, "a request has failed");
+    } else if (!lapse_is_ok(lapse_revoke(client, &revocation, 10000, &result, &error))) {
+        oracle_report(AVAILABLE, "a revocation has failed: %s", error.message);
+    } else {
+        oracle_count(COUNT_LOAD);
+        lapse_mutation_free(&result);
+    }
+}
+
 void availability_grant_bystander(void)
 {
     char id[GRANT_ID_TEXT_SIZE];

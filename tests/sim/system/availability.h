@@ -18,6 +18,8 @@ bool availability_owns_subject(struct slice subject);
 void availability_prepare(void);
 /* Gives the bystander another grant for an hour. */
 void availability_grant_bystander(void);
+/* Requests a grant and revokes it, as a requester. Both calls must succeed. */
+void availability_revoke_once(void);
 /* Applies the run's latency and bandwidth to the links of an enforcement point's host. */
 void availability_connect_host(const struct host *host);
 /* A thread's function: maintains the run's conditions until world.active_until_us. */

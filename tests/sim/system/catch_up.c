@@ -21,28 +21,17 @@ static struct cluster_node *follower;
 /* The entries and snapshot chunks that the follower has received, and those that it needed. */
 static uint64_t received_bytes, log_bytes, snapshot_bytes;
 
-static struct replica_status get_status(const struct cluster_node *node)
-{
-    struct replica_status status = {0};
-    if (node == NULL || node->node == NULL)
-        return status;
-    struct process *previous = process_enter(node->process);
-    replica_get_status(node->context->replica, &status);
-    process_leave(previous);
-    return status;
-}
-
 WRAP(lapse_result, replica_receive,
      (struct replica * replica, uint64_t from, struct slice frame, struct lapse_error *error))
 {
     struct message message;
     if (follower == NULL || process_current() != follower->process || !lapse_is_ok(frame_decode(frame, &message, NULL)))
         return __real_replica_receive(replica, from, frame, error);
-    const uint64_t last_index = get_status(follower).last_index;
+    const uint64_t last_index = cluster_get_status(follower).last_index;
     const lapse_result result = __real_replica_receive(replica, from, frame, error);
     if (message.type == MESSAGE_APPEND) {
         received_bytes += message.append.entries.len;
-        log_bytes += get_status(follower).last_index > last_index ? message.append.entries.len : 0;
+        log_bytes += cluster_get_status(follower).last_index > last_index ? message.append.entries.len : 0;
     } else if (message.type == MESSAGE_CHUNK) {
         received_bytes += message.chunk.data.len;
         snapshot_bytes = message.chunk.size;
@@ -81,12 +70,12 @@ static int64_t get_longest_queue_us(void)
 /* Waits for a second, and returns whether the follower has then applied everything that was committed before. */
 static bool keeps_up(int64_t *queue_us)
 {
-    const uint64_t commit_index = get_status(cluster_find_leader()).commit_index;
+    const uint64_t commit_index = cluster_get_status(cluster_find_leader()).commit_index;
     for (int64_t waited_us = 0; waited_us < SECOND; waited_us += CHECK_INTERVAL_US) {
         thread_sleep(CHECK_INTERVAL_US);
         *queue_us = max_i64(*queue_us, get_longest_queue_us());
     }
-    return commit_index != 0 && get_status(follower).applied_index >= commit_index;
+    return commit_index != 0 && cluster_get_status(follower).applied_index >= commit_index;
 }
 
 void catch_up_run(void *unused)

@@ -47,6 +47,8 @@ struct lapse_client_options cluster_client_options(const char *name);
 const char *cluster_find_local_endpoint(const struct host *host);
 /* Creates a client in the current process. It presents the certificate of `login`, unless that is NULL. */
 struct lapse_client *cluster_connect(const char *name, const struct known_login *login);
+/* Returns the status of the node's replica. All members are 0 if `node` is NULL or does not run. */
+struct replica_status cluster_get_status(const struct cluster_node *node);
 /* Returns the node that leads in the highest term, or NULL. */
 struct cluster_node *cluster_find_leader(void);
 /* Returns whether all members run and have applied the whole history. Reports differing digests to the oracle. */

@@ -68,6 +68,7 @@ static uint32_t find_lease_ms(feature_set temporary)
         conditions |= feature_is_enabled(feature) ? FEATURE_BIT(feature) & ALL_CONDITIONS : 0;
     if (feature_is_enabled(WITH_SLOW_CATCH_UP)) /* A follower is of no use to the majority while it catches up. */
         conditions = (conditions & ~FEATURE_BIT(WITH_SLOW_CATCH_UP)) | LOST_NODE;
+    conditions &= ~(FEATURE_BIT(WITH_PAUSING_LEADER) | FEATURE_BIT(WITH_CUT_FOLLOWER)); /* They need no longer lease. */
     size_t row = 0;
     while ((conditions & ~leases[row].conditions) != 0)
         row++;

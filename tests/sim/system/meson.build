@@ -24,6 +24,7 @@ system_sources = files(
   'main.c',
   'members.c',
   'oracle.c',
+  'pausing_leader.c',
   'points.c',
   'renewals.c',
   'scenario.c',
@@ -102,6 +103,12 @@ endforeach
 test('sim G5 ageing with a restore', system_sim, suite: ['sim', 'long'], timeout: long_sim_timeout_s,
   args: ['--first', '21001', '--seeds', '6', '--with', 'ageing,restore', '--without', 'rollback,level-changes'])
 test('sim of G11 with a shared link, many seeds', system_sim, args: ['--seeds', '20', '--with', 'shared-link'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
+foreach conditions : ['pausing-leader', 'pausing-leader,cut-follower']
+  foreach nodes : [['three', '--without'], ['five', '--with']]
+    test('sim of G11 with ' + conditions + ' at ' + nodes[0] + ' nodes', system_sim, suite: ['sim', 'long'], timeout: long_sim_timeout_s,
+      args: ['--seeds', '1', '--with', conditions, nodes[1], 'five-nodes'])
+  endforeach
+endforeach
 
 # Bursts of every command and expiry: burst.h. Every run of the simulator fails if the table of bursts is incomplete.
 foreach series : ['offboardings', 'logout', 'roles']
