@@ -1,4 +1,4 @@
-# The node, as a library. Only the `lapsed` executable contains the files of the program itself.
+# The node, as a library. Only the `lapsed` executable contains the files of program/.
 version_args = ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())]
 
 # The messages that nodes exchange inside the replica's frames.
@@ -191,16 +191,16 @@ node_dep = declare_dependency(link_with: node_lib, sources: [lease_codecs[0], au
 
 lapsed = executable('lapsed', crash_sources, libraft_check,
   files(
-    'lapsed.c',
-    'lapsed_await.c',
-    'lapsed_check.c',
-    'lapsed_data.c',
-    'lapsed_dev.c',
-    'lapsed_inspect.c',
-    'lapsed_restore.c',
-    'lapsed_run.c',
-    'lapsed_serve.c',
-    'lapsed_signals.c',
+    'program/await.c',
+    'program/check.c',
+    'program/data.c',
+    'program/dev.c',
+    'program/inspect.c',
+    'program/main.c',
+    'program/restore.c',
+    'program/run.c',
+    'program/serve.c',
+    'program/signals.c',
   ),
   c_args: version_args, implicit_include_directories: false, dependencies: node_dep, install: true, install_dir: get_option('sbindir'))
 

@@ -1,5 +1,5 @@
 /* `lapsed` without a subcommand: the options that inspect the configuration, and the daemon itself. */
-#include "node/lapsed.h"
+#include "node/program/lapsed.h"
 
 #include <stdio.h>
 #include <sysexits.h>

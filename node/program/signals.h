@@ -3,8 +3,8 @@
  *
  * Until a node is attached, SIGTERM and SIGINT exit the process. That is safe, because nothing has been acknowledged
  * yet and the disk is consistent at all times. */
-#ifndef LAPSE_NODE_LAPSED_SIGNALS_H
-#define LAPSE_NODE_LAPSED_SIGNALS_H
+#ifndef LAPSE_NODE_PROGRAM_SIGNALS_H
+#define LAPSE_NODE_PROGRAM_SIGNALS_H
 
 #include "node/node.h"
 

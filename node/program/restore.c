@@ -10,7 +10,7 @@
 #include "base/random.h"
 #include "node/audit/db/audit_db.h"
 #include "node/config/bootstrap.h"
-#include "node/lapsed.h"
+#include "node/program/lapsed.h"
 #include "raft/peers/directory_ids.h"
 #include "raft/replica/new_epoch.h"
 

@@ -1,5 +1,5 @@
 /* The program's entry point. It selects the subcommand and maps failures to exit codes. */
-#include "node/lapsed.h"
+#include "node/program/lapsed.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Declarations shared by the files of the `lapsed` program. */
-#ifndef LAPSE_NODE_LAPSED_H
-#define LAPSE_NODE_LAPSED_H
+#ifndef LAPSE_NODE_PROGRAM_LAPSED_H
+#define LAPSE_NODE_PROGRAM_LAPSED_H
 
 #include "node/node.h"
 

@@ -1,5 +1,5 @@
 /* The subcommands that create and check data directories: init, join, verify and confirm-move. */
-#include "node/lapsed.h"
+#include "node/program/lapsed.h"
 
 #include <inttypes.h>
 #include <stdio.h>

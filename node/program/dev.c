@@ -6,7 +6,7 @@
  *   DIR/env            the environment of the `lapse` command, to be sourced
  *
  * If the directory was used before, its certificates and data are kept. */
-#include "node/lapsed.h"
+#include "node/program/lapsed.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -24,7 +24,7 @@
 #include "base/private_file.h"
 #include "net/pki/pki.h"
 #include "node/config/bootstrap.h"
-#include "node/lapsed_signals.h"
+#include "node/program/signals.h"
 #include "node/shared/metrics.h"
 #include "proto/command/command.h"
 

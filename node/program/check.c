@@ -1,8 +1,8 @@
 /* Validates a configuration for --check-config, and before a running node applies it. */
 #include "node/certificates.h"
-#include "node/lapsed.h"
 #include "node/identity/login_port/login_port.h"
 #include "node/identity/scim_port/scim_port.h"
+#include "node/program/lapsed.h"
 #include "node/webhooks/hook_config.h"
 #include "raft/log/log.h"
 #include "raft/peers/peers.h"

@@ -1,7 +1,7 @@
 /* `lapsed --await-data`, for nodes that share one configuration and whose data directory determines their ID.
  *
  * The node never creates its own data directory, because it cannot distinguish a new cluster from a lost disk. */
-#include "node/lapsed.h"
+#include "node/program/lapsed.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -3,8 +3,8 @@
  *   harden -> signals -> node_start -> READY=1 -> node_wait -> node_free
  */
 #include "net/host_port.h"
-#include "node/lapsed.h"
 #include "node/limits.h"
+#include "node/program/lapsed.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@
 #include "net/connection_limiter.h"
 #include "net/limits.h"
 #include "net/resolver.h"
-#include "node/lapsed_signals.h"
+#include "node/program/signals.h"
 
 /* File descriptors that clients can never use: for the Raft log, the audit database, the members and outgoing
  * requests. At most a third of a low limit is reserved. */

@@ -4,7 +4,7 @@
 #include <sysexits.h>
 
 #include "base/clock.h"
-#include "node/lapsed.h"
+#include "node/program/lapsed.h"
 #include "raft/consensus/members.h"
 #include "raft/log/backup_file.h"
 #include "store/store.h"

@@ -1,4 +1,4 @@
-#include "node/lapsed_signals.h"
+#include "node/program/signals.h"
 
 #include <pthread.h>
 #include <signal.h>
