@@ -16,6 +16,7 @@
 struct http_server {
     struct http1_server http;
     uint16_t port;
+    const struct readiness *readiness;
 };
 
 static char seen; /* Its address marks a request whose headers have been received. */
@@ -34,54 +35,57 @@ static void set_text_response(struct http_reply *response, unsigned status, cons
     CHECK(lapse_is_ok(buf_printf(&response->body, "%s\n", text)));
 }
 
-static void serve_metrics(struct http_reply *response)
+static void serve_metrics(const struct readiness *readiness, struct http_reply *response)
 {
+    (void)readiness;
     response->status = MHD_HTTP_OK;
     response->type = EXPOSITION_TYPE;
     if (!lapse_is_ok(metrics_render(&response->body)))
         set_text_response(response, MHD_HTTP_INTERNAL_SERVER_ERROR, "the metrics exceed their size limit");
 }
 
-static void serve_health(struct http_reply *response)
+static void serve_health(const struct readiness *readiness, struct http_reply *response)
 {
+    (void)readiness;
     char line[LIVENESS_LINE_SIZE];
     bool is_healthy = liveness_check(clock_boot_ms(), line);
     set_text_response(response, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 
-static void serve_readiness(struct http_reply *response)
+static void serve_readiness(const struct readiness *readiness, struct http_reply *response)
 {
     char reason[128];
-    if (metric_get(METRIC_READY) != 0) {
+    if (readiness->is_ready) {
         set_text_response(response, MHD_HTTP_OK, "ready");
         return;
     }
-    if (metric_get(METRIC_DISK_STALLED) != 0) {
+    if (readiness->is_disk_stalled) {
         set_text_response(response, MHD_HTTP_SERVICE_UNAVAILABLE,
                           "not ready: the disk is stalled; check the storage and the kernel log (dmesg)");
         return;
     }
-    (void)snprintf(reason, sizeof reason, "not ready: no quorum has responded recently (connected peers: %lld)",
-                   (long long)metric_get(METRIC_PEERS_UP));
+    (void)snprintf(reason, sizeof reason, "not ready: no quorum has responded recently (connected peers: %u)",
+                   readiness->peers_up);
     set_text_response(response, MHD_HTTP_SERVICE_UNAVAILABLE, reason);
 }
 
 static const struct {
     const char *path;
-    void (*serve)(struct http_reply *response);
+    void (*serve)(const struct readiness *readiness, struct http_reply *response);
 } routes[] = {
     {"/metrics", serve_metrics},
     {"/healthz", serve_health},
     {"/readyz", serve_readiness},
 };
 
-static void route_request(const char *path, const char *method, struct http_reply *response)
+static void route_request(const struct http_server *server, const char *path, const char *method,
+                          struct http_reply *response)
 {
     for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
         if (strcmp(routes[i].path, path) != 0)
             continue;
         if (strcmp(method, MHD_HTTP_METHOD_GET) == 0 || strcmp(method, MHD_HTTP_METHOD_HEAD) == 0)
-            routes[i].serve(response);
+            routes[i].serve(server->readiness, response);
         else
             set_text_response(response, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed: use GET or HEAD");
         return;
@@ -91,11 +95,12 @@ static void route_request(const char *path, const char *method, struct http_repl
 }
 
 /* The responses are not web pages, so the headers forbid a browser to run anything in them. */
-static enum MHD_Result respond_to_request(struct MHD_Connection *connection, const char *path, const char *method)
+static enum MHD_Result respond_to_request(const struct http_server *server, struct MHD_Connection *connection,
+                                          const char *path, const char *method)
 {
     struct http_reply response;
     buf_init(&response.body, LIMIT_METRICS_BYTES);
-    route_request(path, method, &response);
+    route_request(server, path, method, &response);
     const char *const headers[][2] = {
         {"Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'"},
         {MHD_HTTP_HEADER_ALLOW, "GET, HEAD"},
@@ -120,11 +125,11 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         *state = &seen;
         return MHD_YES;
     }
-    return respond_to_request(connection, url, method);
+    return respond_to_request(server, connection, url, method);
 }
 
-lapse_result http_start(const char *host, uint16_t port, uint32_t connections_max, struct http_server **server,
-                        struct lapse_error *error)
+lapse_result http_start(const char *host, uint16_t port, uint32_t connections_max, const struct readiness *readiness,
+                        struct http_server **server, struct lapse_error *error)
 {
     int fd = -1;
     lapse_result result = listen_open_host("listen.http", host, port, &fd, error);
@@ -137,6 +142,7 @@ lapse_result http_start(const char *host, uint16_t port, uint32_t connections_ma
                                           .connections = connections_max,
                                           .idle_s = LIMIT_HTTP_TIMEOUT_S,
                                           .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
+    created->readiness = readiness;
     created->port = listen_port(fd);
     listen_limit_buffers(fd, LIMIT_HTTP_TIMEOUT_S * 1000);
     result = http1_start(&created->http, fd, &options, error);

@@ -25,7 +25,6 @@
 #include "node/identity/login_port/login_port.h"
 #include "node/identity/scim_port/scim_port.h"
 #include "node/shared/forced_exit.h"
-#include "node/shared/metrics.h"
 #include "proto/api/health.h"
 
 /* Time that calls in progress get to complete after a stop is requested. */
@@ -333,7 +332,7 @@ lapse_result node_start(const struct config *config, struct node **out, struct l
         result = open_edges(node, error);
     if (lapse_is_ok(result) && config->http.host[0] != '\0')
         result = http_start(config->http.host, config->http.port, config_port_limit(config, LIMIT_HTTP_CONNECTIONS),
-                            &node->http, error);
+                            core_readiness(node->core), &node->http, error);
     if (lapse_is_ok(result) && config->login.host[0] != '\0')
         result = login_port_start(&node->loop, &node->config, node->core,
                                   tls_identity_domain(node->certificates.identity), &node->login, error);
@@ -358,6 +357,11 @@ void node_ports(const struct node *node, struct node_ports *ports)
     ports->http = node->http != NULL ? http_port(node->http) : 0;
     ports->login = node->login != NULL ? login_port_number(node->login) : 0;
     ports->scim = node->scim != NULL ? scim_port_number(node->scim) : 0;
+}
+
+bool node_is_ready(const struct node *node)
+{
+    return core_readiness(node->core)->is_ready;
 }
 
 static void wake_unless_over(struct node *node, uv_async_t *handle)

@@ -13,6 +13,8 @@ struct node_ports {
     uint16_t client, peer, http, login, scim; /* 0 if the port is disabled. */
 };
 void node_ports(const struct node *node, struct node_ports *ports);
+/* Returns whether the node serves linearizable calls, as /readyz does. Any thread. */
+bool node_is_ready(const struct node *node);
 /* Requests a clean shutdown, which transfers leadership, completes or refuses calls, and closes files. Any thread, even
  * after the node has stopped. */
 void node_stop(struct node *node);

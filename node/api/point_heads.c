@@ -93,6 +93,7 @@ static void refuse_history(struct point_stream *stream, const char *what)
                      "the restore, or start the point with --accept-new-history",
                      stream->known.revision, what, core_request->revision);
     metric_add(METRIC_POINT_INVALID_CURSORS, 1);
+    core_count_history_mismatch(stream->subscription.edge->core);
     point_log_warning(stream, "an enforcement point has seen history that this cluster does not have", error.message);
     subscription_end(&stream->subscription, error.code, error.message);
 }

@@ -116,7 +116,7 @@ static lapse_result check_capacity(struct edge_connection *connection, struct la
     if (!connection->has_standby || connection->has_second_stream)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "cannot open a second stream: each one needs its own connection with a Cluster.Standby call");
-    if (metric_get(METRIC_SECOND_STREAMS) >= config->standby_connections)
+    if (stream_counts_get(connection->edge->streams, STREAM_SECOND) >= config->standby_connections)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "cannot open a second stream: this node has reached limits.standby-connections (%u)",
                           config->standby_connections);
@@ -153,7 +153,7 @@ static void on_opened(struct subscription *subscription)
     admission_end(edge->admission, subscription->entry);
     subscription->entry = NULL;
     connection->has_second_stream = true;
-    metric_add(METRIC_SECOND_STREAMS, 1);
+    stream_counts_add(edge->streams, STREAM_SECOND, 1);
     subscription_mark(subscription, subscription->revision, proto_encode_watch_progress);
     subscription_stream(subscription);
 }
@@ -175,7 +175,7 @@ static void on_ended(struct subscription *subscription)
     core_point_close(stream->core);
     stream->core = NULL;
     edge_connection_of(subscription->grpc)->has_second_stream = false;
-    metric_add(METRIC_SECOND_STREAMS, -1);
+    stream_counts_add(subscription->edge->streams, STREAM_SECOND, -1);
 }
 
 static void free_stream(struct subscription *subscription)

@@ -58,8 +58,7 @@ static void on_opened(struct subscription *subscription)
 
 static void on_ended(struct subscription *subscription)
 {
-    (void)subscription;
-    metric_add(METRIC_WATCHERS, -1);
+    stream_counts_add(subscription->edge->streams, STREAM_WATCH, -1);
 }
 
 static void free_watch(struct subscription *subscription)
@@ -132,7 +131,7 @@ static void on_message(struct grpc_call *grpc, struct slice bytes)
 {
     struct lapse_error error;
     struct watch *watch = mem_calloc(1, sizeof *watch);
-    metric_add(METRIC_WATCHERS, 1);
+    stream_counts_add(edge_connection_of(grpc)->edge->streams, STREAM_WATCH, 1);
     lapse_result result = subscription_init(&watch->subscription, grpc, CORE_WATCH_OPEN, &watch_handler, &error);
     if (lapse_is_ok(result))
         result = parse_watch(watch, bytes, &error);

@@ -218,6 +218,8 @@ void audit_get_status(const struct audit *audit, struct audit_status *status)
                                     .newest = atomic_load_explicit(&audit->newest, memory_order_relaxed),
                                     .gaps_total = atomic_load_explicit(&audit->gaps_total, memory_order_relaxed),
                                     .corrupt = atomic_load_explicit(&audit->corrupt, memory_order_relaxed),
+                                    .disputes = atomic_load_explicit(&audit->disputes, memory_order_relaxed),
+                                    .rollbacks = atomic_load_explicit(&audit->rollbacks, memory_order_relaxed),
                                     .iterations = atomic_load_explicit(&audit->iterations, memory_order_relaxed),
                                     .queued_bytes = atomic_load_explicit(&audit->queued_bytes, memory_order_relaxed),
                                     .processed = atomic_load_explicit(&audit->processed, memory_order_relaxed),

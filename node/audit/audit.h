@@ -123,6 +123,8 @@ struct audit_status {
     uint64_t newest;     /* Revision of the newest record. */
     uint64_t gaps_total; /* Gaps opened since startup. */
     uint64_t corrupt;    /* Number of times that damaged files were set aside since startup. */
+    uint64_t disputes;   /* Signed heads of other nodes that have contradicted this node's records since startup. */
+    uint64_t rollbacks;  /* Heads and positions of points that were missing from this history since startup. */
     /* Iterations of the writer's loop. There are at least ten iterations per second, unless the disk is stalled or the
      * writer is closing a segment. */
     uint64_t iterations;

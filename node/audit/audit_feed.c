@@ -196,6 +196,11 @@ bool audit_feed_is_full(const struct audit_feed *feed)
     return status.full;
 }
 
+const struct audit_status *audit_feed_get_status(const struct audit_feed *feed)
+{
+    return &feed->seen;
+}
+
 bool audit_feed_is_unwritable(const struct audit_feed *feed)
 {
     return feed->seen.is_stuck && feed->backlog_checks >= UNWRITABLE_CHECKS;
@@ -218,7 +223,7 @@ static void check_writer(struct audit_feed *feed, const struct audit_status *sta
               LOG_STR("directory", feed->context->config.data_dir));
 }
 
-void audit_feed_set_gauges(struct audit_feed *feed, bool has_only_lost_gaps)
+void audit_feed_check(struct audit_feed *feed, bool has_only_lost_gaps)
 {
     struct audit_status *seen = &feed->seen, status;
     uint64_t revision = store_revision(context_store(feed->context));

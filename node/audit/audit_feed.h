@@ -40,6 +40,8 @@ bool audit_feed_is_full(const struct audit_feed *feed);
 bool audit_feed_is_unwritable(const struct audit_feed *feed);
 /* Updates the metrics and checks the writer, in each round of housekeeping. `has_only_lost_gaps` means that no member
  * can fill this node's gaps, which then do not count as lag. */
-void audit_feed_set_gauges(struct audit_feed *feed, bool has_only_lost_gaps);
+void audit_feed_check(struct audit_feed *feed, bool has_only_lost_gaps);
+/* Returns the audit's status at the last audit_feed_check. The feed owns it. */
+const struct audit_status *audit_feed_get_status(const struct audit_feed *feed);
 
 #endif

@@ -87,6 +87,7 @@ static void compare_head(struct audit *audit, const struct audit_claim *claim)
         !lapse_is_ok(audit_db_hash(writer->db, claim->revision, &ours, NULL)) ||
         memcmp(ours.hash, claim->hash, sizeof ours.hash) == 0)
         return;
+    atomic_fetch_add(&audit->disputes, 1);
     metric_add(METRIC_AUDIT_DISPUTES, 1);
     log_error("another node has signed a different audit history: one of the two audit databases was modified",
               LOG_U64("peer", claim->node_id), LOG_U64("revision", claim->revision));

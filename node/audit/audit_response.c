@@ -218,6 +218,12 @@ static lapse_result judge_position(struct audit_db *db, const struct audit_gaps 
     return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result;
 }
 
+static void count_rollback(struct audit *audit)
+{
+    atomic_fetch_add(&audit->rollbacks, 1);
+    metric_add(METRIC_AUDIT_ROLLBACKS, 1);
+}
+
 /* Checks a signed head that a point has stored, and the key that signed it. */
 static lapse_result check_claim(struct audit *audit, struct audit_db *db, const struct audit_gaps *tracker,
                                 struct audit_job *job)
@@ -239,7 +245,7 @@ static lapse_result check_claim(struct audit *audit, struct audit_db *db, const 
     if (lapse_is_ok(result) && known)
         result = judge_position(db, tracker, &claimed, job);
     if (lapse_is_ok(result) && job->verdict == AUDIT_ROLLBACK) {
-        metric_add(METRIC_AUDIT_ROLLBACKS, 1);
+        count_rollback(audit);
         log_error("an enforcement point has an audit head that this cluster signed but no longer has: audit records "
                   "were lost or modified",
                   LOG_U64("signer", job->claim.node_id), LOG_U64("revision", job->claim.revision),
@@ -260,7 +266,7 @@ lapse_result audit_check_run(struct audit *audit, struct audit_db *db, const str
         return result;
     result = judge_position(db, tracker, &job->seen, job);
     if (lapse_is_ok(result) && job->verdict == AUDIT_ROLLBACK) {
-        metric_add(METRIC_AUDIT_ROLLBACKS, 1);
+        count_rollback(audit);
         log_error("an enforcement point has seen a history that differs from this cluster's: audit records were lost "
                   "or modified",
                   LOG_U64("revision", job->seen.revision), LOG_U64("epoch", job->seen.epoch));

@@ -38,6 +38,8 @@ struct core_context {
     bool has_quorum;
     /* A readiness check has succeeded since startup, so entries applied from now on are new rather than replayed. */
     bool has_served;
+    /* Cluster time minus this machine's wall clock in the last round of housekeeping, or 0 without cluster time. */
+    int64_t time_ahead_ms;
     bool has_failed; /* A fatal error has occurred. */
     bool is_closing;
 };

@@ -16,7 +16,9 @@
 #include "node/handlers/handlers.h"
 #include "node/health/certificate_monitor.h"
 #include "node/membership/endpoints.h"
+#include "node/shared/readiness.h"
 #include "node/shared/ring.h"
+#include "node/shared/stream_counts.h"
 
 struct audit;
 struct core;
@@ -65,8 +67,15 @@ struct audit *core_audit(struct core *core);
  * thread. */
 struct leases *core_leases(struct core *core);
 struct denials *core_denials(struct core *core);
+/* These functions return state that is valid until core_free. Any thread. */
+const struct readiness *core_readiness(const struct core *core);
+struct stream_counts *core_streams(struct core *core);
+/* See memory_monitor_limit. Any thread. */
+uint64_t core_memory_limit(const struct core *core);
 /* Returns the number of bytes that the node can still allocate before all new access is refused. Any thread. */
 uint64_t core_memory_headroom(const struct core *core);
+/* See node_health_count_history_mismatch. Any thread. */
+void core_count_history_mismatch(struct core *core);
 
 /* The following functions must be called on the core loop. */
 uint16_t core_peer_port(const struct core *core);

@@ -47,6 +47,26 @@ int64_t core_time_ms(const struct core *core)
     return context_time_ms(&core->context);
 }
 
+const struct readiness *core_readiness(const struct core *core)
+{
+    return &core->readiness;
+}
+
+struct stream_counts *core_streams(struct core *core)
+{
+    return &core->streams;
+}
+
+void core_count_history_mismatch(struct core *core)
+{
+    node_health_count_history_mismatch(core->health);
+}
+
+uint64_t core_memory_limit(const struct core *core)
+{
+    return memory_monitor_limit(core->memory);
+}
+
 uint64_t core_memory_headroom(const struct core *core)
 {
     return memory_monitor_headroom(core->memory);

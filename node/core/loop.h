@@ -81,6 +81,7 @@ struct core {
     int64_t watchdog_us, watchdog_fed_us; /* The systemd watchdog. The interval is 0 if it is disabled. */
     struct core_probe probes[CORE_PROBES];
     uint32_t silent_rounds; /* Housekeeping rounds since a readiness check last succeeded. */
+    bool has_no_policy;     /* The last round found that no policy is in force. */
 
     /* interface.c: state for other threads. */
     struct {
@@ -93,6 +94,8 @@ struct core {
         _Atomic(uint64_t) version;
     } silent; /* The nodes that do not respond to the leader. */
     _Atomic(int64_t) peer_absent_since_ms;
+    struct readiness readiness;
+    struct stream_counts streams;
     core_scim_clients_cb on_scim_clients; /* NULL if there is no SCIM port. */
     void *on_scim_clients_arg;
 };

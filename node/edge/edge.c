@@ -320,7 +320,7 @@ static void on_tick(uv_timer_t *timer)
     subscription_scheduler_tick(&edge->scheduler, now_ms);
     snapshot_slots_update(&edge->snapshot_slots, clock_boot_us());
     edge_slots_recheck(edge);
-    admission_tick(edge->admission, (uint64_t)metric_get(METRIC_MEMORY_MAX), core_memory_headroom(edge->core), now_ms);
+    admission_tick(edge->admission, core_memory_limit(edge->core), core_memory_headroom(edge->core), now_ms);
     edge_memory_recheck(edge);
     standby_tick(edge);
     close_logins_of_removed_signers(edge);
@@ -358,6 +358,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     edge->config = options->config;
     edge->core = options->core;
     edge->admission = options->admission;
+    edge->streams = core_streams(options->core);
     edge->identity = tls_identity_ref(options->identity);
     TAILQ_INIT(&edge->with_slot);
     for (int path = 0; path < POINT_PATHS; path++)

@@ -71,6 +71,7 @@ struct edge {
     const struct config *config;
     struct core *core;
     struct admission *admission;
+    struct stream_counts *streams;
     struct tls_identity *identity;
     uint32_t identities; /* Number of times that `identity` was replaced. */
     /* The value of `identities` when the latest pass over the open connections started to verify their certificates. */

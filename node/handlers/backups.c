@@ -164,6 +164,17 @@ void handle_backup_read(struct core_call *call)
     serve_waiting_call(backup);
 }
 
+int64_t backups_get_newest_s(const struct backups *backup)
+{
+    return backup->backup_ms / 1000;
+}
+
+static void publish_newest(const struct backups *backup)
+{
+    node_health_record_backup(backup->health, backups_get_newest_s(backup));
+    metric_set(METRIC_LAST_BACKUP_S, backups_get_newest_s(backup));
+}
+
 static lapse_result confirm_state_backup(struct core_call *call)
 {
     struct backups *backup = call->handlers->parts.backups;
@@ -172,7 +183,7 @@ static lapse_result confirm_state_backup(struct core_call *call)
                           "invalid time_ms: the time of the backup is in the future");
     if (call->state.confirmed.time_ms > backup->backup_ms)
         backup->backup_ms = call->state.confirmed.time_ms;
-    metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
+    publish_newest(backup);
     node_health_report_now(backup->health);
     return lapse_ok();
 }
@@ -187,6 +198,7 @@ static lapse_result confirm_audit_backup(struct core_call *call)
                           "the audit backup belongs to another epoch, or has records that this node lacks; run `lapse "
                           "audit backup` again");
     audit_feed_set_backed_up(backup->audit, call->state.confirmed.audit_revision);
+    node_health_record_audit_backup(backup->health, call->time_ms / 1000);
     metric_set(METRIC_LAST_AUDIT_BACKUP_S, call->time_ms / 1000);
     node_health_report_now(backup->health);
     return lapse_ok();
@@ -214,8 +226,8 @@ struct backups *backups_open(const struct core_context *context, struct audit_fe
         slice_to_cstr(buf_slice(&backup->file.image), text, sizeof text) &&
         sscanf(text, "lapse backup 1 %" SCNd64 " %" SCNd64, &backup->backup_ms, &backup->saved_audit_s) >= 1)
         backup->saved_ms = backup->backup_ms;
-    metric_set(METRIC_LAST_BACKUP_S, backup->backup_ms / 1000);
-    node_health_set_audit_backup_s(health, backup->saved_audit_s);
+    publish_newest(backup);
+    node_health_record_audit_backup(health, backup->saved_audit_s);
     return backup;
 }
 

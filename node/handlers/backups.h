@@ -10,6 +10,8 @@
 #ifndef LAPSE_NODE_HANDLERS_BACKUPS_H
 #define LAPSE_NODE_HANDLERS_BACKUPS_H
 
+#include <stdint.h>
+
 struct audit_feed;
 struct backups;
 struct core_context;
@@ -17,6 +19,8 @@ struct node_health;
 
 /* Reads the file `backup`, and blocks. Confirmed backups are passed on to `audit` and `health`. */
 struct backups *backups_open(const struct core_context *context, struct audit_feed *audit, struct node_health *health);
+/* Returns the Unix time of the newest backup that was confirmed at this node, or 0. */
+int64_t backups_get_newest_s(const struct backups *backup);
 void backups_housekeep(struct backups *backup);
 /* Fails the waiting call, and waits until the file is written. Accepts NULL. */
 void backups_close(struct backups *backup);

@@ -14,6 +14,8 @@ struct handler_parts {
     struct endpoints *endpoints;
     struct leases *leases;
     struct barrier_tracker *barriers;
+    const struct stream_counts *streams;
+    const struct disk_monitor *disk;
     const struct certificate_monitor *certificates;
     struct node_health *health;
     struct denials *denials;

@@ -5,11 +5,13 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "node/handlers/backups.h"
 #include "node/handlers/handlers_internal.h"
 #include "node/health/certificate_monitor.h"
+#include "node/health/disk_monitor.h"
 #include "node/health/node_health.h"
 #include "node/membership/endpoints.h"
-#include "node/shared/metrics.h"
+#include "node/shared/stream_counts.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
 #include "proto/model.h"
@@ -188,7 +190,7 @@ void handle_status(struct core_call *call)
     (void)snprintf(message->version, sizeof message->version, "%s", LAPSE_VERSION);
     message->node_id = call->context->config.node_id;
     message->ca_expires_ms = tls_identity_authority_validity(peers_identity(call->context->peers)).until_s * 1000;
-    message->watchers = (uint64_t)metric_get(METRIC_WATCHERS);
+    message->watchers = (uint64_t)stream_counts_get(call->handlers->parts.streams, STREAM_WATCH);
     fill_replica(call->context, message);
     fill_health(call, message, &findings);
     fill_store(core_call_store(call), message);
@@ -200,8 +202,8 @@ void handle_status(struct core_call *call)
     message->wall_ms = clock_wall_ms();
     fill_certificates(call, message);
     message->disk_free_bytes = log_free_bytes(call->context->log);
-    message->disk_is_low = metric_get(METRIC_LOW_ON_SPACE) != 0;
-    message->last_backup_ms = metric_get(METRIC_LAST_BACKUP_S) * 1000;
+    message->disk_is_low = disk_monitor_is_low(call->handlers->parts.disk);
+    message->last_backup_ms = backups_get_newest_s(call->handlers->parts.backups) * 1000;
     message->first_certificate_expires_ms =
         certificate_monitor_find_first(call->handlers->parts.certificates).until_s * 1000;
     const lapse_result result = proto_encode(lapse_v1_StatusResponse_fields, message, &call->response);

@@ -96,11 +96,12 @@ static void check_login_certificates(const struct certificate_monitor *monitor)
         expiry_warn_if_near(EXPIRY_OWN, config->login_certificate, monitor->login_presented);
 }
 
-static void check_peer_certificates(const struct certificate_monitor *monitor)
+/* `own_left_s` is the remaining validity of the first of this node's certificates to expire. */
+static void check_peer_certificates(const struct certificate_monitor *monitor, int64_t own_left_s)
 {
     const struct replica_member *members = NULL;
     uint32_t n = replica_members(monitor->context->replica, &members);
-    int64_t soonest_s = metric_get(METRIC_CERTIFICATE_LEFT_S);
+    int64_t soonest_s = own_left_s;
     for (uint32_t i = 0; i < n; i++) {
         struct validity certificate;
         struct peer_last_hello hello;
@@ -126,7 +127,8 @@ void certificate_monitor_check(struct certificate_monitor *monitor)
     const struct replica_status status = context_get_status(monitor->context);
     tls_set_time(expiry_time_ms(own, context_time_ms(monitor->context), clock_wall_ms()));
     tls_set_latest(status.reached_ms);
-    metric_set(METRIC_CERTIFICATE_LEFT_S, left_s(certificate_monitor_find_first(monitor)));
+    const int64_t own_left_s = left_s(certificate_monitor_find_first(monitor));
+    metric_set(METRIC_CERTIFICATE_LEFT_S, own_left_s);
     metric_set(METRIC_CA_LEFT_S, left_s(ca));
     expiry_warn_if_near(EXPIRY_OWN, monitor->context->config.certificate, own);
     check_login_certificates(monitor);
@@ -134,6 +136,6 @@ void certificate_monitor_check(struct certificate_monitor *monitor)
     if (scim_certificate[0] != '\0')
         expiry_warn_if_near(EXPIRY_OWN, scim_certificate, monitor->scim_presented);
     expiry_warn_if_near(EXPIRY_CA, monitor->context->config.ca_file, ca);
-    check_peer_certificates(monitor);
+    check_peer_certificates(monitor, own_left_s);
     metric_set(METRIC_CLIENTS_LEFT_S, expiry_clients_left_s());
 }

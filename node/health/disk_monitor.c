@@ -14,7 +14,8 @@ struct disk_monitor {
     int64_t low_ms;  /* When this node's disk was last found full, or 0 if it is not full. */
     /* When the disks of a majority of the nodes were last found full, or 0 if they are not full. */
     int64_t disks_full_ms;
-    bool are_disks_full; /* The result of the latest check, whereas `disks_full_ms` is cleared after a delay. */
+    /* The results of the latest check, whereas the two times above are cleared after a delay. */
+    bool is_low, is_filling, are_disks_full;
     struct disk_forecast forecast;
     int64_t warning_due_ms; /* The forecast is not logged again before this time. */
 };
@@ -93,6 +94,8 @@ static bool has_cleared(int64_t *last_ms, int64_t now_ms)
 
 #define HOUR_MS (INT64_C(3600) * 1000)
 #define DAY_MS (24 * HOUR_MS)
+/* A disk causes a warning while it is predicted to be full within this time. */
+#define DISK_WARNING_MS (7 * DAY_MS)
 
 /* Predicts when the free space will fall below the size of a reserve, at which point the disk counts as full. */
 static void update_forecast(struct disk_monitor *monitor, int64_t now_ms)
@@ -104,7 +107,8 @@ static void update_forecast(struct disk_monitor *monitor, int64_t now_ms)
     const int64_t full_in_ms =
         disk_forecast_ms(&monitor->forecast, (uint64_t)max_i64((int64_t)free_bytes - reserve, 0));
     metric_set(METRIC_DISK_FULL_IN_MS, full_in_ms);
-    if (full_in_ms >= DISK_WARNING_MS || now_ms < monitor->warning_due_ms)
+    monitor->is_filling = full_in_ms < DISK_WARNING_MS;
+    if (!monitor->is_filling || now_ms < monitor->warning_due_ms)
         return;
     monitor->warning_due_ms = now_ms + DAY_MS;
     log_warn(
@@ -117,6 +121,7 @@ void disk_monitor_check_space(struct disk_monitor *monitor, bool low)
 {
     char full_nodes[REPLICA_SPACE_SIZE];
     int64_t now_ms = clock_boot_ms();
+    monitor->is_low = low;
     replica_set_low_on_space(monitor->context->replica, low);
     monitor->are_disks_full = replica_short_of_space(monitor->context->replica, full_nodes, sizeof full_nodes);
     update_forecast(monitor, now_ms);
@@ -133,6 +138,16 @@ void disk_monitor_check_space(struct disk_monitor *monitor, bool low)
         log_info("enough disk space is available; accepting new grants again");
     if (has_cleared(&monitor->low_ms, now_ms))
         log_info("this node has enough free disk space again");
+}
+
+bool disk_monitor_is_low(const struct disk_monitor *monitor)
+{
+    return monitor->is_low;
+}
+
+bool disk_monitor_is_filling(const struct disk_monitor *monitor)
+{
+    return monitor->is_filling;
 }
 
 bool disk_monitor_are_disks_full(const struct disk_monitor *monitor)

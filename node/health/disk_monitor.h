@@ -6,9 +6,6 @@
 
 #include "node/context/context.h"
 
-/* A disk causes a warning while it is predicted to be full within this time. */
-#define DISK_WARNING_MS (INT64_C(7) * 24 * 3600 * 1000)
-
 struct disk_monitor;
 
 struct disk_monitor *disk_monitor_new(const struct core_context *context);
@@ -22,6 +19,8 @@ void disk_monitor_check_space(struct disk_monitor *monitor, bool low);
 /* These functions return the results of the latest checks. */
 bool disk_monitor_is_stalled(const struct disk_monitor *monitor);
 bool disk_monitor_has_missing_files(const struct disk_monitor *monitor);
+bool disk_monitor_is_low(const struct disk_monitor *monitor);
+bool disk_monitor_is_filling(const struct disk_monitor *monitor); /* It is predicted to be full within a week. */
 bool disk_monitor_are_disks_full(const struct disk_monitor *monitor);
 
 #endif

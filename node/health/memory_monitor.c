@@ -28,7 +28,7 @@ struct memory_monitor {
     uint64_t short_node; /* The node whose memory shortage was last logged, or 0. */
     int64_t short_ms;    /* When a node was last short of memory. */
     int64_t trimmed_ms;
-    _Atomic(uint64_t) headroom_bytes;
+    _Atomic(uint64_t) limit_bytes, headroom_bytes; /* Only the core loop writes them, and any thread reads them. */
 };
 
 uint64_t memory_monitor_part(const struct memory_monitor *monitor)
@@ -61,6 +61,16 @@ void memory_monitor_reload(struct memory_monitor *monitor)
 static uint64_t reserve_of(const struct memory_monitor *monitor)
 {
     return min_u64(memory_monitor_part(monitor), RESERVE_MAX);
+}
+
+enum replica_memory memory_monitor_state(const struct memory_monitor *monitor)
+{
+    return monitor->state;
+}
+
+uint64_t memory_monitor_limit(const struct memory_monitor *monitor)
+{
+    return monitor->limit_bytes;
 }
 
 uint64_t memory_monitor_headroom(const struct memory_monitor *monitor)
@@ -120,6 +130,7 @@ void memory_monitor_update(struct memory_monitor *monitor, uint64_t store_bytes,
             memory_measure(&monitor->memory, &monitor->use);
         }
         monitor->process = memory_of_process(&monitor->memory);
+        monitor->limit_bytes = monitor->use.max;
         metric_set(METRIC_MEMORY_MAX, (int64_t)monitor->use.max);
         metric_set(METRIC_MEMORY_USED, (int64_t)monitor->use.used);
     }

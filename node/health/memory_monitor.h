@@ -22,9 +22,13 @@ void memory_monitor_free(struct memory_monitor *monitor);
 /* Returns the maximum size of each of the node's large queues and caches, which is an eighth of the node's memory
  * limit. */
 uint64_t memory_monitor_part(const struct memory_monitor *monitor);
+/* Returns the number of bytes that the node may use, or 0 before the first update. Any thread. */
+uint64_t memory_monitor_limit(const struct memory_monitor *monitor);
 /* Returns the number of bytes that the node can still allocate before all new access is refused. Any thread. */
 uint64_t memory_monitor_headroom(const struct memory_monitor *monitor);
 /* Updates the memory state. Called every 100 ms, with `closely` set once a second. */
 void memory_monitor_update(struct memory_monitor *monitor, uint64_t store_bytes, bool closely);
+/* Returns the state at the last update. */
+enum replica_memory memory_monitor_state(const struct memory_monitor *monitor);
 
 #endif

@@ -8,11 +8,11 @@
 #include "node/audit/audit_feed.h"
 #include "node/health/certificate_monitor.h"
 #include "node/health/disk_monitor.h"
+#include "node/health/memory_monitor.h"
 #include "node/health/node_health_internal.h"
 #include "node/membership/membership.h"
 #include "node/points/leases.h"
 #include "node/shared/member_metrics.h"
-#include "node/shared/metrics.h"
 
 #define REPORT_INTERVAL_MS 1000
 /* An idle node's sync latency becomes unknown after this time, so that a past problem is not reported indefinitely. */
@@ -88,7 +88,7 @@ static void measure_syncs(struct node_health *health, int64_t now_ms)
 
 static bool has_recent_rollback(struct node_health *health)
 {
-    const int64_t rollbacks = metric_get(METRIC_AUDIT_ROLLBACKS) + metric_get(METRIC_POINT_INVALID_CURSORS);
+    const uint64_t rollbacks = audit_feed_get_status(health->sources.audit)->rollbacks + health->edge_mismatches;
     const int64_t now_ms = clock_boot_ms();
     if (rollbacks != health->rollbacks)
         health->rollback_ms = now_ms;
@@ -99,26 +99,24 @@ static bool has_recent_rollback(struct node_health *health)
 static void measure_faults(struct node_health *health)
 {
     struct peer_health *own = &health->own;
-    const int64_t memory = metric_get(METRIC_MEMORY_PRESSURE);
+    const enum replica_memory memory = memory_monitor_state(health->sources.memory);
+    const struct audit_status *audit = audit_feed_get_status(health->sources.audit);
     const struct replica_status status = context_get_status(health->context);
     own->faults =
         (leases_loss_reason(health->sources.leases) != NULL ? PEER_FAULT_NO_LEASE : 0) |
-        (metric_get(METRIC_LOW_ON_SPACE) != 0 ? PEER_FAULT_DISK_LOW : 0) |
-        (metric_get(METRIC_DISK_FULL_IN_MS) < DISK_WARNING_MS ? PEER_FAULT_DISK_FILLING : 0) |
+        (disk_monitor_is_low(health->sources.disk) ? PEER_FAULT_DISK_LOW : 0) |
+        (disk_monitor_is_filling(health->sources.disk) ? PEER_FAULT_DISK_FILLING : 0) |
         (memory == REPLICA_MEMORY_TIGHT ? PEER_FAULT_MEMORY_TIGHT : 0) |
         (memory == REPLICA_MEMORY_SHORT ? PEER_FAULT_MEMORY_SHORT : 0) |
         (certificate_monitor_get_error(health->sources.certificates) != NULL ? PEER_FAULT_CERTIFICATE_REJECTED : 0) |
-        (metric_get(METRIC_AUDIT_CORRUPT) > 0 ? PEER_FAULT_AUDIT_CORRUPT : 0) |
-        (metric_get(METRIC_AUDIT_DISPUTES) > 0 ? PEER_FAULT_AUDIT_DISPUTED : 0) |
+        (audit->corrupt > 0 ? PEER_FAULT_AUDIT_CORRUPT : 0) | (audit->disputes > 0 ? PEER_FAULT_AUDIT_DISPUTED : 0) |
         (health->is_disk_copy_on_write ? PEER_FAULT_COPY_ON_WRITE : 0) |
         (disk_monitor_has_missing_files(health->sources.disk) ? PEER_FAULT_FILES_MISSING : 0) |
         (audit_feed_is_unwritable(health->sources.audit) ? PEER_FAULT_AUDIT_UNWRITABLE : 0) |
         (status.is_replaying ? PEER_FAULT_REPLAYING : 0) | (has_recent_rollback(health) ? PEER_FAULT_HISTORY_LOST : 0);
-    own->clock_offset_s = clamp_u32(llabs(metric_get(METRIC_TIME_AHEAD_MS)) / 1000);
+    own->clock_offset_s = clamp_u32(llabs(health->context->time_ahead_ms) / 1000);
     own->certificate_expires_s = certificate_monitor_find_first(health->sources.certificates).until_s;
     own->ca_expires_s = tls_identity_authority_validity(peers_identity(health->context->peers)).until_s;
-    own->last_backup_s = max_i64(own->last_backup_s, metric_get(METRIC_LAST_BACKUP_S));
-    own->last_audit_backup_s = max_i64(own->last_audit_backup_s, metric_get(METRIC_LAST_AUDIT_BACKUP_S));
 }
 
 static uint64_t get_own_log_index(const struct replica_status *status)
@@ -180,8 +178,8 @@ static void measure_members(struct node_health *health, uint64_t commit_index)
         /* A node that is catching up learns the commit index only from the other members' reports. */
         commit_index = max_u64(commit_index, hello.health.log_index);
         /* Each backup is confirmed to only one node. */
-        health->own.last_backup_s = max_i64(health->own.last_backup_s, hello.health.last_backup_s);
-        health->own.last_audit_backup_s = max_i64(health->own.last_audit_backup_s, hello.health.last_audit_backup_s);
+        node_health_record_backup(health, hello.health.last_backup_s);
+        node_health_record_audit_backup(health, hello.health.last_audit_backup_s);
     }
     memmove(health->committed + 1, health->committed, HEALTH_BEHIND_ROUNDS * sizeof *health->committed);
     health->committed[0] = commit_index;
@@ -310,14 +308,24 @@ void node_health_report_now(struct node_health *health)
     peers_send_position(health->context->peers);
 }
 
+void node_health_record_backup(struct node_health *health, int64_t time_s)
+{
+    health->own.last_backup_s = max_i64(health->own.last_backup_s, time_s);
+}
+
+void node_health_record_audit_backup(struct node_health *health, int64_t time_s)
+{
+    health->own.last_audit_backup_s = max_i64(health->own.last_audit_backup_s, time_s);
+}
+
 int64_t node_health_get_audit_backup_s(const struct node_health *health)
 {
     return health->own.last_audit_backup_s;
 }
 
-void node_health_set_audit_backup_s(struct node_health *health, int64_t time_s)
+void node_health_count_history_mismatch(struct node_health *health)
 {
-    health->own.last_audit_backup_s = time_s;
+    health->edge_mismatches++;
 }
 
 void node_health_housekeep(struct node_health *health)

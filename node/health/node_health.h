@@ -1,5 +1,6 @@
 /* Measures this node, exchanges reports with the other members, and evaluates the cluster's health. The results are
- * displayed, and are the evidence for planned changes. All functions run on the core loop.
+ * displayed, and are the evidence for planned changes. The functions run on the core loop, unless a comment
+ * allows any thread.
  *
  *   the monitors, the leases, the audit --> this node's report <--> the other members' reports
  *                                                      |
@@ -21,6 +22,7 @@ struct health_sources {
     const struct membership *membership;
     struct leases *leases;
     const struct audit_feed *audit;
+    const struct memory_monitor *memory;
     const struct disk_monitor *disk;
     const struct certificate_monitor *certificates;
 };
@@ -39,9 +41,13 @@ void node_health_diagnose(const struct node_health *health, struct diagnosis *di
 const char *node_health_explain_no_quorum(const struct node_health *health);
 /* Sends this node's report at once, because its faults or its newest backup have changed. */
 void node_health_report_now(struct node_health *health);
-/* These functions access the Unix time of the newest audit backup that any member has reported, which a node saves. */
+/* These functions record the Unix time of a confirmed backup, unless a member has reported a newer one. */
+void node_health_record_backup(struct node_health *health, int64_t time_s);
+void node_health_record_audit_backup(struct node_health *health, int64_t time_s);
+/* Returns the Unix time of the newest audit backup that any member has reported, which a node saves. */
 int64_t node_health_get_audit_backup_s(const struct node_health *health);
-void node_health_set_audit_backup_s(struct node_health *health, int64_t time_s);
+/* Records that a point was refused because it has seen history that this cluster lacks. Any thread. */
+void node_health_count_history_mismatch(struct node_health *health);
 
 /* checks.c: fills and finishes the empty list `findings`, at the cluster time `time_ms`. `may_read_all` means that the
  * caller is an operator or an auditor. */

@@ -42,7 +42,10 @@ struct node_health {
     struct health_peer peers[LIMIT_PEERS];        /* By position in the configuration. */
     struct peer_health own;                       /* The latest report of this node. */
     int64_t sent_ms;                              /* Time at which a report was last sent. */
-    int64_t rollbacks, rollback_ms;               /* The count of history mismatches, and when it last increased. */
+    /* History mismatches that the edge threads have counted. Only this member is written by other threads. */
+    _Atomic(uint64_t) edge_mismatches;
+    uint64_t rollbacks;  /* The sum of those and of the audit's mismatches, at the last check. */
+    int64_t rollback_ms; /* Time at which that sum last increased. */
 
     /* point_health.c */
     struct point_states points;

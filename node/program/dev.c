@@ -25,7 +25,6 @@
 #include "net/pki/pki.h"
 #include "node/config/bootstrap.h"
 #include "node/program/signals.h"
-#include "node/shared/metrics.h"
 #include "proto/command/command.h"
 
 #define DEV_DOMAIN "dev.lapse"
@@ -212,11 +211,11 @@ static lapse_result prepare_dev(struct dev *dev, const char *dir, const struct c
 
 /* --- After startup ------------------------------------------------------------------------------------------------ */
 
-static lapse_result wait_until_ready(struct lapse_error *error)
+static lapse_result wait_until_ready(const struct node *node, struct lapse_error *error)
 {
     const struct timespec nap = {.tv_nsec = 10 * 1000000};
     int64_t deadline_ms = clock_boot_ms() + DEV_READY_TIMEOUT_MS;
-    while (metric_get(METRIC_READY) != 1 && !signals_stopping()) {
+    while (!node_is_ready(node) && !signals_stopping()) {
         if (clock_boot_ms() > deadline_ms)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "timeout: the node was not ready after %d s",
                               DEV_READY_TIMEOUT_MS / 1000);
@@ -284,7 +283,7 @@ static lapse_result on_serving(void *arg, struct node *node, struct lapse_error 
     struct node_ports ports;
     struct buf exports;
 
-    lapse_result result = wait_until_ready(error);
+    lapse_result result = wait_until_ready(node, error);
     if (lapse_is_ok(result) && !signals_stopping())
         /* Set cluster time from this machine's clock, so that the user need not confirm the time after a long
          * downtime. */

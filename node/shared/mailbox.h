@@ -2,8 +2,6 @@
  * which they were posted. Once mails have run for LIMIT_ITERATION_NS, the remaining mails wait for the loop's next
  * iteration, so that its other work can run.
  *
- * Apart from mail, only the event ring, the renewal gates (renewal_gate.h), the memory accounts and the metrics are
- * shared between threads.
  * A mail is embedded in the object that it carries, and the receiver owns it from the moment it is posted. */
 #ifndef LAPSE_NODE_SHARED_MAILBOX_H
 #define LAPSE_NODE_SHARED_MAILBOX_H

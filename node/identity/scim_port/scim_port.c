@@ -73,7 +73,7 @@ static bool authenticate_client(struct scim_exchange *exchange)
     metric_add(METRIC_SCIM_UNAUTHENTICATED, 1);
     /* A node that has just started or is disconnected may not have applied a new SCIM token yet. Such a node returns
      * 503, because Entra pauses for hours after a 401. */
-    if (metric_get(METRIC_READY) == 0)
+    if (!core_readiness(port->core)->is_ready)
         return scim_fail(&exchange->error, 503, NULL, "this node is not ready: retry later, or use another node");
     return scim_fail(&exchange->error, 401, NULL,
                      "the token is missing or invalid: an operator can create one with `lapse scim add`");

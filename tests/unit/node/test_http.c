@@ -13,13 +13,15 @@
 #include "node/shared/metrics.h"
 #include "tests/unit/unit.h"
 
+static struct readiness readiness;
 static struct http_server *server;
 static char reply[LIMIT_METRICS_BYTES];
 
 static void setup(void)
 {
     struct lapse_error error;
-    expect(lapse_is_ok(http_start("127.0.0.1", 0, LIMIT_HTTP_CONNECTIONS, &server, &error)), "%s", error.message);
+    expect(lapse_is_ok(http_start("127.0.0.1", 0, LIMIT_HTTP_CONNECTIONS, &readiness, &server, &error)), "%s",
+           error.message);
     expect_neq(http_port(server), 0);
 }
 
@@ -104,19 +106,21 @@ Test(http, a_query_does_not_change_the_page)
 
 Test(http, a_living_process_is_healthy_even_when_it_is_not_ready)
 {
-    metric_set(METRIC_READY, 0);
+    readiness.is_ready = false;
     assert_status(send_request("GET", "/healthz"), "200");
 }
 
-Test(http, readiness_follows_the_metric_and_gives_a_reason)
+Test(http, readiness_follows_the_core_and_gives_a_reason)
 {
-    metric_set(METRIC_READY, 1);
+    readiness.is_ready = true;
     assert_status(send_request("GET", "/readyz"), "200");
-    metric_set(METRIC_READY, 0);
-    metric_set(METRIC_PEERS_UP, 1);
+    readiness.is_ready = false;
+    readiness.peers_up = 1;
     const char *answer = send_request("GET", "/readyz");
     assert_status(answer, "503");
     expect_str_eq(response_body(answer), "not ready: no quorum has responded recently (connected peers: 1)\n");
+    readiness.is_disk_stalled = true;
+    expect_not_null(strstr(send_request("GET", "/readyz"), "not ready: the disk is stalled"));
 }
 
 Test(http, head_gives_the_headers_without_the_body)
@@ -207,7 +211,7 @@ Test(http, a_port_in_use_is_named_in_the_error)
 {
     struct http_server *second = NULL;
     struct lapse_error error;
-    expect_eq(http_start("127.0.0.1", http_port(server), LIMIT_HTTP_CONNECTIONS, &second, &error).code,
+    expect_eq(http_start("127.0.0.1", http_port(server), LIMIT_HTTP_CONNECTIONS, &readiness, &second, &error).code,
               LAPSE_UNAVAILABLE);
     expect_not_null(strstr(error.message, "in use"), "%s", error.message);
     expect_null(second);
@@ -217,7 +221,8 @@ Test(http, an_invalid_host_is_rejected)
 {
     struct http_server *second = NULL;
     struct lapse_error error;
-    expect_eq(http_start("no.such.host.invalid", 0, LIMIT_HTTP_CONNECTIONS, &second, &error).code, LAPSE_UNAVAILABLE);
+    expect_eq(http_start("no.such.host.invalid", 0, LIMIT_HTTP_CONNECTIONS, &readiness, &second, &error).code,
+              LAPSE_UNAVAILABLE);
     expect_null(second);
     http_stop(NULL);
 }
@@ -232,7 +237,7 @@ Test(http, ipv6_is_served_where_the_machine_has_it)
     if (probe < 0 || bind(probe, (const struct sockaddr *)&loopback, sizeof loopback) != 0)
         unit_skip("no IPv6 here");
     (void)close(probe);
-    expect(lapse_is_ok(http_start("::1", 0, LIMIT_HTTP_CONNECTIONS, &second, &error)), "%s", error.message);
+    expect(lapse_is_ok(http_start("::1", 0, LIMIT_HTTP_CONNECTIONS, &readiness, &second, &error)), "%s", error.message);
     address.sin6_port = htons(http_port(second));
     int fd = socket(AF_INET6, SOCK_STREAM, 0);
     expect_eq(connect(fd, (const struct sockaddr *)&address, sizeof address), 0);

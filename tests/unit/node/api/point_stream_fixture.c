@@ -90,6 +90,12 @@ int64_t core_time_ms(const struct core *core)
     return 1000000 + f.now_ms;
 }
 
+void core_count_history_mismatch(struct core *core)
+{
+    (void)core;
+    f.n_history_mismatches++;
+}
+
 struct leases *core_leases(struct core *core)
 {
     (void)core;
@@ -423,7 +429,7 @@ void fixture_begin(void)
     buf_init(&f.locks[1], 1 << 20);
     CHECK(uv_loop_init(&loop) == 0);
     turns_init(&turns);
-    f.edge = (struct edge){.loop = &loop, .config = &config, .turns = &turns};
+    f.edge = (struct edge){.loop = &loop, .config = &config, .turns = &turns, .streams = &f.streams};
     for (int path = 0; path < POINT_PATHS; path++)
         fair_queue_init(&f.edge.windows[path].line);
     report_batch_open(&f.edge);
@@ -460,7 +466,7 @@ void fixture_end(void)
                "nor a report");
     report_batch_close(&f.edge);
     expect_eq(f.n_opened, f.n_closed, "every stream of the leases is closed, once");
-    expect_eq(metric_get(METRIC_POINT_STREAMS), 0);
+    expect_eq(stream_counts_get(&f.streams, STREAM_POINT), 0);
     admission_leave(f.edge.admission, server.entry);
     admission_free(f.edge.admission);
     subscription_scheduler_close(&f.edge);

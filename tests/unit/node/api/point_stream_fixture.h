@@ -31,6 +31,8 @@ struct seen {
 struct fixture {
     uint64_t n_refusals; /* Refusals that the point reported and the node forwarded. */
     struct edge edge;
+    struct stream_counts streams;
+    uint32_t n_history_mismatches;
     struct ring *ring;
     int64_t now_ms;
     /* State of the point. */

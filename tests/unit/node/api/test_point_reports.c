@@ -210,10 +210,10 @@ Test(point_reports, a_returning_point_does_not_wait_for_reports_of_others)
 Test(point_reports, a_pong_reports_the_reconnect_window_of_the_node)
 {
     register_and_admit();
-    metric_add(METRIC_POINT_STREAMS, 6699);
+    stream_counts_add(&f.streams, STREAM_POINT, 6699);
     f.point->on_pong(f.owner, 1, (struct lease_renewal){3000, 1});
     fixture_run();
-    metric_add(METRIC_POINT_STREAMS, -6699);
+    stream_counts_add(&f.streams, STREAM_POINT, -6699);
     expect_eq(last_seen(KIND(pong))->reconnect_window_ms, 16750);
 }
 

@@ -332,6 +332,7 @@ Test(point_stream, a_revision_that_no_quorum_knows_of_is_refused_counted_and_not
     resume_stream(EPOCH, 101);
     assert_ended(LAPSE_DATA_LOSS, "the cluster was rolled back");
     expect_eq(metric_get(METRIC_POINT_INVALID_CURSORS), lies + 1);
+    expect_eq(f.n_history_mismatches, 1);
     expect_eq(f.n_written, 0);
 }
 

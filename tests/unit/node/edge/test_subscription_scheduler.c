@@ -38,6 +38,7 @@ struct watcher {
 static struct {
     uv_loop_t loop;
     struct edge edge;
+    struct stream_counts streams;
     struct turns turns;
     struct ring *ring;
     struct watcher watchers[WATCHES];
@@ -286,7 +287,11 @@ static void setup(void)
                                                    .requests_per_second = 10000};
     CHECK(uv_loop_init(&f.loop) == 0);
     turns_init(&f.turns);
-    f.edge = (struct edge){.loop = &f.loop, .turns = &f.turns, .config = &config, .admission = admission_new(&limits)};
+    f.edge = (struct edge){.loop = &f.loop,
+                           .turns = &f.turns,
+                           .config = &config,
+                           .streams = &f.streams,
+                           .admission = admission_new(&limits)};
     f.ring = ring_new(1024, 64 << 20);
     ring_reset(f.ring, EPOCH, FIRST, NULL);
     mailbox_init(&f.edge.mailbox, &f.loop, 1024, METRIC_EDGE_MAIL);
