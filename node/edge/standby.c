@@ -39,7 +39,7 @@ static void remove_standby(struct edge *edge, struct standby *standby)
     TAILQ_REMOVE(&edge->standbys.streams, standby, entry);
     edge->standbys.n_streams--;
     edge_connection_of(standby->call)->has_standby = false;
-    metric_add(METRIC_STANDBY_CONNECTIONS, -1);
+    stream_counts_add(edge->streams, STREAM_STANDBY, -1);
     grpc_call_set_data(standby->call, NULL);
     free(standby);
 }
@@ -180,7 +180,7 @@ lapse_result standby_check_availability(struct edge_connection *connection, stru
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "cannot keep a standby connection: more than half of limits.connections-max or "
                           "limits.connections-per-principal is in use");
-    const int64_t total = metric_get(METRIC_STANDBY_CONNECTIONS) + !connection->has_standby;
+    const int64_t total = stream_counts_get(edge->streams, STREAM_STANDBY) + !connection->has_standby;
     if (2 * total > edge->config->standby_connections && !may_use_reserve(connection))
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "cannot keep a standby connection: half of limits.standby-connections (%u) is in use, and "
@@ -202,7 +202,7 @@ static lapse_result validate_request(const struct edge *edge, const lapse_v1_Sta
     if (edge->config->standby_connections == 0)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "cannot keep a standby connection: they are disabled (limits.standby-connections is 0)");
-    if (metric_get(METRIC_STANDBY_CONNECTIONS) >= edge->config->standby_connections)
+    if (stream_counts_get(edge->streams, STREAM_STANDBY) >= edge->config->standby_connections)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "cannot keep a standby connection: this node has reached limits.standby-connections (%u)",
                           edge->config->standby_connections);
@@ -237,7 +237,7 @@ static void on_request(struct grpc_call *call, struct slice bytes)
     connection->has_standby = true;
     TAILQ_INSERT_TAIL(&edge->standbys.streams, standby, entry);
     edge->standbys.n_streams++;
-    metric_add(METRIC_STANDBY_CONNECTIONS, 1);
+    stream_counts_add(edge->streams, STREAM_STANDBY, 1);
     if (core_is_node_silent(edge->core, standby->primary_node))
         schedule_round(edge, 0);
 }

@@ -7,8 +7,8 @@
 #include "node/shared/shares.h"
 #include "raft/log/log.h"
 
-_Atomic(int64_t) metrics[METRIC_COUNT];
-struct histogram histograms[HISTOGRAM_COUNT];
+static _Atomic(int64_t) metrics[METRIC_COUNT];
+static struct histogram histograms[HISTOGRAM_COUNT];
 
 static const struct kind {
     const char *type;
@@ -33,6 +33,21 @@ static const struct {
 #undef HISTOGRAM_DESCRIPTION
 };
 
+void metric_set(enum metric metric, int64_t value)
+{
+    atomic_store_explicit(&metrics[metric], value, memory_order_relaxed);
+}
+
+void metric_add(enum metric metric, int64_t value)
+{
+    atomic_fetch_add_explicit(&metrics[metric], value, memory_order_relaxed);
+}
+
+void metric_took(enum histogram_id histogram, int64_t us)
+{
+    histogram_add(&histograms[histogram], us);
+}
+
 void loop_meter_record(struct loop_meter *meter, uint64_t now_ns, uint64_t idle_ns)
 {
     if (meter->iteration_ns != 0)
@@ -46,7 +61,7 @@ lapse_result metrics_render(struct buf *out)
     struct exposition page = exposition_begin(out);
     for (size_t i = 0; i < METRIC_COUNT; i++)
         exposition_number(&page, descriptions[i].name, descriptions[i].kind->type, descriptions[i].help,
-                          (double)metric_get((enum metric)i) / descriptions[i].kind->per_unit);
+                          (double)metrics[i] / descriptions[i].kind->per_unit);
     for (size_t i = 0; i < HISTOGRAM_COUNT; i++) {
         exposition_metric(&page, histogram_descriptions[i].name, "histogram", histogram_descriptions[i].help);
         exposition_histogram(&page, histogram_descriptions[i].name, "", &histograms[i],

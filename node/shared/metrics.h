@@ -1,4 +1,5 @@
-/* The metrics of the process. Any thread may read them at any time (GET /metrics, Cluster.Status).
+/* The metrics of the process. Any thread may update or render them. No function returns a metric, so that no decision
+ * can depend on one. A value that the node needs has an owner, which also sets the metric.
  *
  * Each metric is one line of a table below, and node/shared/metrics.c renders them all. Values stored in milliseconds
  * (gauge_ms, counter_ms) are exposed in seconds. The metrics of gRPC calls are in call_metrics.h. */
@@ -228,25 +229,9 @@ enum metric { METRICS(METRIC_ENUM) METRIC_COUNT };
 enum histogram_id { HISTOGRAMS(HISTOGRAM_ENUM) HISTOGRAM_COUNT };
 #undef HISTOGRAM_ENUM
 
-extern _Atomic(int64_t) metrics[METRIC_COUNT];
-extern struct histogram histograms[HISTOGRAM_COUNT];
-
-static inline void metric_set(enum metric metric, int64_t value)
-{
-    atomic_store_explicit(&metrics[metric], value, memory_order_relaxed);
-}
-static inline void metric_add(enum metric metric, int64_t value)
-{
-    atomic_fetch_add_explicit(&metrics[metric], value, memory_order_relaxed);
-}
-static inline int64_t metric_get(enum metric metric)
-{
-    return atomic_load_explicit(&metrics[metric], memory_order_relaxed);
-}
-static inline void metric_took(enum histogram_id histogram, int64_t us)
-{
-    histogram_add(&histograms[histogram], us);
-}
+void metric_set(enum metric metric, int64_t value);
+void metric_add(enum metric metric, int64_t value);
+void metric_took(enum histogram_id histogram, int64_t us);
 
 /* Measures how long the core loop runs between two polls, which is how long a heartbeat or a response may have waited.
  * It measures elapsed time rather than CPU time, so waiting for a CPU is included. */

@@ -5,7 +5,7 @@
 
 #include "node/shared/metrics.h"
 
-enum stream_kind { STREAM_WATCH, STREAM_POINT, STREAM_SECOND, STREAM_KINDS };
+enum stream_kind { STREAM_WATCH, STREAM_POINT, STREAM_SECOND, STREAM_STANDBY, STREAM_KINDS };
 
 /* A zeroed struct counts no streams. */
 struct stream_counts {
@@ -19,6 +19,7 @@ static inline void stream_counts_add(struct stream_counts *counts, enum stream_k
         [STREAM_WATCH] = METRIC_WATCHERS,
         [STREAM_POINT] = METRIC_POINT_STREAMS,
         [STREAM_SECOND] = METRIC_SECOND_STREAMS,
+        [STREAM_STANDBY] = METRIC_STANDBY_CONNECTIONS,
     };
     atomic_fetch_add_explicit(&counts->open[kind], change, memory_order_relaxed);
     metric_add(gauges[kind], change);

@@ -15,7 +15,6 @@
 #include "base/log.h"
 #include "net/resolver.h"
 #include "node/shared/memory.h"
-#include "node/shared/metrics.h"
 #include "tests/sim/system/runtime/scheduler.h"
 #include "tests/sim/system/runtime/wrap.h"
 #include "tests/sim/virtual_disk.h"
@@ -264,7 +263,6 @@ void platform_init(void)
     slow_ops.sync = sync_slowly;
     slow_ops.destroy = keep_disk;
 
-    process_register_global(metrics, sizeof metrics);
     process_register_global(&shared, sizeof shared);           /* `shared` is defined in guard_reaper.c. */
     process_register_global(&serving_now, sizeof serving_now); /* `serving_now` is defined in health.c. */
     process_register_global(&list, sizeof list);

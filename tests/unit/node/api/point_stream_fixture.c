@@ -413,6 +413,20 @@ void fixture_run(void)
         fixture_iterate();
 }
 
+int64_t read_metric(const char *name)
+{
+    char prefix[128];
+    struct buf page;
+    buf_init(&page, LIMIT_METRICS_BYTES);
+    CHECK(lapse_is_ok(metrics_render(&page)) && lapse_is_ok(buf_append(&page, "", 1)));
+    (void)snprintf(prefix, sizeof prefix, "\n%s ", name);
+    const char *sample = strstr((const char *)page.data, prefix);
+    expect_not_null(sample, "%s", name);
+    const int64_t value = strtoll(sample + strlen(prefix), NULL, 10);
+    buf_free(&page);
+    return value;
+}
+
 void fixture_begin(void)
 {
     static const struct grpc_server_handler server_handler = {.on_close = on_server_close};

@@ -90,6 +90,8 @@ void fixture_iterate(void);
 void fixture_tick(void);
 /* Runs until there is no more activity. */
 void fixture_run(void);
+/* Returns the value of a metric without labels, as a scrape would see it. */
+int64_t read_metric(const char *name);
 
 /* Functions that act as the point. */
 /* Returns the registration of "edge-1" for db/prod/..., with a lease of 3 s. */

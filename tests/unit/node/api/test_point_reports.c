@@ -131,18 +131,18 @@ Test(point_reports, the_end_of_a_session_never_overtakes_its_beginning)
 
 Test(point_reports, an_unrecorded_session_is_counted_and_the_stream_continues)
 {
-    int64_t refused = metric_get(METRIC_POINT_REPORTS_REFUSED);
+    int64_t refused = read_metric("lapse_point_reports_refused_total");
     register_and_admit();
     (void)lapse_fail(&f.write, LAPSE_FAILED_PRECONDITION, "the grant has ended");
     send_session_alone(true, 1);
-    expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 1);
+    expect_eq(read_metric("lapse_point_reports_refused_total"), refused + 1);
     expect_not(f.ended);
     /* A report that the store would reject does not close the stream. */
     lapse_v1_SubscribeRequest odd = {.which_kind = SAYS(session_started),
                                      .kind.session_started = {.session.size = 16, .grant_id = "no id"}};
     odd.kind.session_started.session.bytes[0] = 1;
     send_message(&odd);
-    expect_eq(metric_get(METRIC_POINT_REPORTS_REFUSED), refused + 2);
+    expect_eq(read_metric("lapse_point_reports_refused_total"), refused + 2);
     expect_not(f.ended);
 }
 

@@ -68,7 +68,7 @@ Test(point_stream, a_new_point_is_checked_registered_admitted_and_gets_a_snapsho
     expect_eq(f.seen[1].kind, KIND(snapshot_grant));
     expect_eq(f.seen[2].kind, KIND(snapshot_end));
     expect_eq(f.seen[2].revision, 100);
-    expect_eq(metric_get(METRIC_POINT_STREAMS), 1);
+    expect_eq(read_metric("lapse_point_streams"), 1);
 }
 
 Test(point_stream, the_registration_key_is_stable_per_instance_and_differs_between_instances)
@@ -287,11 +287,11 @@ Test(point_stream, a_cursor_of_another_epoch_gets_resync_and_a_snapshot)
 
 Test(point_stream, an_evicted_cursor_gets_resync_and_a_snapshot)
 {
-    int64_t resyncs = metric_get(METRIC_POINT_RESYNCS);
+    int64_t resyncs = read_metric("lapse_point_resyncs_total");
     resume_stream(EPOCH, 99);
     expect_eq(f.seen[1].kind, KIND(resync));
     expect_eq(last_seen(KIND(snapshot_end))->revision, 100);
-    expect_eq(metric_get(METRIC_POINT_RESYNCS), resyncs + 1);
+    expect_eq(read_metric("lapse_point_resyncs_total"), resyncs + 1);
 }
 
 Test(point_stream, G5_a_cursor_from_before_the_registration_ends_the_instance)
@@ -327,11 +327,11 @@ Test(point_stream, G5_the_registration_of_a_resuming_instance_cannot_enter_the_l
 
 Test(point_stream, a_revision_that_no_quorum_knows_of_is_refused_counted_and_not_registered)
 {
-    int64_t lies = metric_get(METRIC_POINT_INVALID_CURSORS);
+    int64_t lies = read_metric("lapse_point_invalid_cursors_total");
     f.quorum_revision = 100;
     resume_stream(EPOCH, 101);
     assert_ended(LAPSE_DATA_LOSS, "the cluster was rolled back");
-    expect_eq(metric_get(METRIC_POINT_INVALID_CURSORS), lies + 1);
+    expect_eq(read_metric("lapse_point_invalid_cursors_total"), lies + 1);
     expect_eq(f.n_history_mismatches, 1);
     expect_eq(f.n_written, 0);
 }
@@ -862,13 +862,13 @@ Test(point_stream, watermarks_are_sent_to_the_leases_once_and_never_decrease)
 
 Test(point_stream, G5_an_ack_of_what_was_never_sent_ends_the_stream)
 {
-    int64_t lies = metric_get(METRIC_POINT_INVALID_ACKS);
+    int64_t lies = read_metric("lapse_point_invalid_acks_total");
     register_and_admit();
     (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a"); /* Not sent to the point. */
     send_ack(101, 0);
     assert_ended(LAPSE_INVALID_ARGUMENT, "101");
     expect_eq(f.n_told, 0);
-    expect_eq(metric_get(METRIC_POINT_INVALID_ACKS), lies + 1);
+    expect_eq(read_metric("lapse_point_invalid_acks_total"), lies + 1);
 }
 
 Test(point_stream, G5_enforced_above_received_ends_the_stream)
