@@ -45,7 +45,7 @@ suite peers      --all   'bench build' 'The benchmark against NATS'
 suite proxies    --all   'root build'  'All examples, with Caddy, Traefik, Envoy and oauth2-proxy on PATH' tests/e2e/agent/run_proxies.sh
 suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
 suite arm64      --all   'root build'  'Unit tests, simulators and clusters on arm64, under qemu-user' tests/arm64/run.sh
-suite threads    --all   'build'       'Nodes, the console, the proxy and the MCP gateway under ThreadSanitizer' tests/e2e/cluster/test_threads.sh
+suite threads    --all   'build'       'Nodes, the agent, the console, the proxy and the MCP gateway under ThreadSanitizer' tests/e2e/cluster/test_threads.sh
 suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/integrations/common/test_monitoring.py
 suite health     --all   'root build'  'What the status displays and alerts report for each injected fault' tests/integrations/common/health/run.sh
 suite console    --all   'build npm'   'The console in Chromium' tests/integrations/console/pages/run.sh

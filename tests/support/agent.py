@@ -2,7 +2,7 @@
 
 import json
 
-from tests.support.harness import LAPSE, eventually, free_ports, principal
+from tests.support.harness import INTEGRATIONS_LAPSE, eventually, free_ports, principal
 from tests.support.proxies import Process, fetch
 
 
@@ -28,7 +28,7 @@ scope = {scope}
 listen = 127.0.0.1:{self.port}
 """
         )
-        super().__init__(name, cluster.dir, LAPSE, "agent", "--config", config)
+        super().__init__(name, cluster.dir, INTEGRATIONS_LAPSE, "agent", "--config", config)
 
     def verdict(self, resource="db/prod/orders", **fields):
         """Returns the verdict for dev1, or None while the agent does not listen."""

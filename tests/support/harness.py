@@ -31,7 +31,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("LAPSE_BUILD", ROOT / "build")).absolute()
 LAPSED = BUILD / "node" / "lapsed"
 LAPSE = BUILD / "client" / "lapse"
-# Starts the console, the PostgreSQL proxy and the MCP gateway, which the suite "threads" takes from another build.
+# Starts the agent, the console, the proxy and the MCP gateway, which the suite "threads" takes from another build.
 INTEGRATIONS_LAPSE = pathlib.Path(os.environ.get("LAPSE_INTEGRATIONS_BUILD", BUILD)).absolute() / "client" / "lapse"
 DOMAIN = "example.org"
 # The LD_PRELOAD value that simulates a wrong clock, or None if faketime is not installed. It preloads libc's malloc,
