@@ -26,12 +26,6 @@ static int64_t quiet_until_us(const struct lapse_guard *guard, int64_t now_us)
     return now_us + LIMIT_USE_QUIET_MS * (1000LL - guard->instance[0]);
 }
 
-void guard_batches_init(struct lapse_guard *guard)
-{
-    buf_init(&guard->batches.bytes, LIMIT_OBJECT_BYTES);
-    guard->batches.quiet_us = quiet_until_us(guard, guard_now_us(guard));
-}
-
 void guard_batches_drop(struct lapse_guard *guard)
 {
     struct guard_batches *batches = &guard->batches;
@@ -146,14 +140,9 @@ static void run_last(struct client_task *task)
     guard_wake(guard);
 }
 
-void guard_batches_send_last(struct lapse_guard *guard, uint32_t timeout_ms)
+void guard_batches_init(struct lapse_guard *guard)
 {
-    const struct timespec until = clock_moment_after(timeout_ms);
-    int waited = 0;
     guard->batches.last_task.run = run_last;
-    (void)client_post(guard->client, &guard->batches.last_task);
-    pthread_mutex_lock(&guard->lock);
-    while (!guard->batches.is_over && waited == 0)
-        waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
-    pthread_mutex_unlock(&guard->lock);
+    buf_init(&guard->batches.bytes, LIMIT_OBJECT_BYTES);
+    guard->batches.quiet_us = quiet_until_us(guard, guard_now_us(guard));
 }

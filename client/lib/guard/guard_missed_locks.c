@@ -40,13 +40,3 @@ void guard_missed_locks_settle(struct lapse_guard *guard, uint64_t enforced)
     if (!is_scan_pending(guard) && enforced >= guard->missed.newest_revision)
         guard_missed_locks_reset(guard);
 }
-
-bool guard_missed_locks_deny(const struct lapse_guard *guard, const struct guard_view *view,
-                             const struct grant_query *query, struct guard_position admitted)
-{
-    const struct guard_missed_locks *missed = &guard->missed;
-    const struct guard_position since = admitted.epoch != 0 ? admitted : missed->settled;
-    const uint64_t revision = since.epoch == view->state.known.epoch ? since.revision : 0;
-    return missed->dropped_revision > revision ||
-           (missed->lifted != NULL && guard_locks_deny_after(missed->lifted, query, revision));
-}
