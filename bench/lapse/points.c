@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/thread.h"
 #include "bench/lapse/points_host.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 
 #define READY_MS 120000
 /* Number of points in a process that register concurrently. Thousands of real hosts can register at once, but unlike
@@ -82,11 +82,11 @@ static lapse_result point_open(struct client_thread *thread, const struct cluste
 static lapse_result wait_ready(struct lapse_guard *guard, uint32_t lease_ms, struct lapse_error *error)
 {
     lapse_result result = lapse_guard_wait_ready(guard, READY_MS, error);
-    if (lapse_is_ok(result) && guard->lease_ms + END_MS < lease_ms)
+    if (lapse_is_ok(result) && guard->loop->lease_ms + END_MS < lease_ms)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "the nodes grant leases of %u ms, not %u: start them with --limits-lease-ms-max=%u (use "
                           "--node-flag for nodes that lapse-bench starts)",
-                          guard->lease_ms, lease_ms, lease_ms);
+                          guard->loop->lease_ms, lease_ms, lease_ms);
     return result;
 }
 

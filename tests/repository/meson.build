@@ -1,6 +1,7 @@
 # Checks of the repository: its dependency rules and documents.
 test('includes follow the layering', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'repository', timeout: 900)
 test('calls follow the layering', python, args: [files('check_calls.py'), meson.project_build_root()], suite: 'repository', timeout: 900)
+test('the guard holds its mutex', python, args: [files('check_mutex.py'), meson.project_build_root()], suite: 'repository', timeout: 900)
 test('guarantees name their tests', python, args: [files('check_guarantees.py'), meson.project_source_root()], suite: 'repository', timeout: 900)
 test('links in the documents are valid', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'repository', timeout: 900)
 test('runbooks stop when a command prints nothing', python, args: [files('check_runbooks.py'), meson.project_source_root()], suite: 'repository', timeout: 900)

@@ -1,4 +1,4 @@
-/* Creates batches of uses and handles their results. It runs on the guard's thread, after all urgent work.
+/* Creates batches of uses and handles their results. It runs after all urgent work.
  *
  *   IDLE --uses are due, or the idle interval has passed--> COLLECTING --> batch --sent--> result --> IDLE
  *                                                                            ^-- rejected, or a new stream --'
@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "client/limits.h"
 #include "proto/model.h"
 
@@ -23,29 +23,29 @@
  * the interval spreads the reports of points that started together. */
 static int64_t quiet_until_us(const struct lapse_guard *guard, int64_t now_us)
 {
-    return now_us + LIMIT_USE_QUIET_MS * (1000LL - guard->instance[0]);
+    return now_us + LIMIT_USE_QUIET_MS * (1000LL - guard->loop->instance[0]);
 }
 
 void guard_batches_drop(struct lapse_guard *guard)
 {
-    struct guard_batches *batches = &guard->batches;
+    struct guard_batches *batches = &guard->loop->batches;
     buf_free(&batches->bytes);
     buf_init(&batches->bytes, LIMIT_OBJECT_BYTES);
     batches->again_us = batches->pause_us = 0;
-    guard->stream.sender.has_batch = false;
+    guard->loop->stream.sender.has_batch = false;
 }
 
 /* Returns the estimated cluster time without the allowance for pauses, or 0 if it is unknown. */
 static int64_t time_ms(const struct lapse_guard *guard, int64_t now_us)
 {
-    int64_t bound_ms = guard_state_time_ms(&guard->state, now_us);
+    int64_t bound_ms = guard_state_time_ms(&guard->writer->state, now_us);
     return bound_ms == INT64_MAX ? 0 : bound_ms - guard->settings.pause_ms;
 }
 
 /* Advances the creation of a batch. Returns 0 if a batch is ready, and otherwise when to continue. */
 static int64_t build_batch(struct lapse_guard *guard, int64_t now_us)
 {
-    struct guard_batches *batches = &guard->batches;
+    struct guard_batches *batches = &guard->loop->batches;
     const int64_t now_ms = batches->is_closing ? INT64_MAX : now_us / 1000;
     const bool must_send = batches->is_closing || (now_us >= batches->quiet_us && !guard->settings.incomplete_usage);
     if (atomic_load(&guard->tally->is_collecting))
@@ -86,32 +86,33 @@ static int64_t build_batch(struct lapse_guard *guard, int64_t now_us)
 
 int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us)
 {
-    struct guard_batches *batches = &guard->batches;
-    if (guard->stream.sender.has_batch || batches->is_over)
+    struct guard_batches *batches = &guard->loop->batches;
+    if (guard->loop->stream.sender.has_batch || batches->is_over)
         return INT64_MAX;
     return batches->bytes.len > 0 ? batches->again_us : build_batch(guard, now_us);
 }
 
 static void finish_batches(struct lapse_guard *guard)
 {
-    pthread_mutex_lock(&guard->lock);
-    guard->batches.is_over = true;
+    guard->loop->batches.is_over = true;
+    guard_mutex_lock(guard);
+    guard->shared->has_sent_last_batch = true;
     CHECK(pthread_cond_broadcast(&guard->changed) == 0);
-    pthread_mutex_unlock(&guard->lock);
+    guard_mutex_unlock(guard);
 }
 
 bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_result *result)
 {
-    struct guard_batches *batches = &guard->batches;
+    struct guard_batches *batches = &guard->loop->batches;
     char id[LIMIT_REQUEST_ID + 1];
     (void)snprintf(id, sizeof id, USE_BATCH_ID, (unsigned long long)batches->sequence);
-    if (!guard->stream.sender.has_batch || strcmp(id, result->request_id) != 0)
+    if (!guard->loop->stream.sender.has_batch || strcmp(id, result->request_id) != 0)
         return false;
     const enum lapse_code code = (enum lapse_code)result->code;
     const bool is_permanent = code == LAPSE_PERMISSION_DENIED || code == LAPSE_INVALID_ARGUMENT;
-    guard->stream.sender.has_batch = false;
+    guard->loop->stream.sender.has_batch = false;
     if (is_permanent)
-        batches->lost_ms = guard_session_time(guard).ms;
+        batches->lost_ms = guard_current_time(guard->writer->current, guard_now_us(guard)).ms;
     if (code == LAPSE_OK || is_permanent) {
         guard_batches_drop(guard);
     } else { /* The cluster rejected the batch because it has no leader, or because too many uses are being reported. */
@@ -127,22 +128,23 @@ bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_re
 
 static void run_last(struct client_task *task)
 {
-    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, batches.last_task);
-    struct guard_batches *batches = &guard->batches;
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, last_batch_task);
+    struct guard_batches *batches = &guard->loop->batches;
     bool has_uses = batches->bytes.len > 0 || guard_tally_has_work(guard->tally, INT64_MAX) ||
                     atomic_load(&guard->tally->is_collecting);
     batches->is_closing = true;
     batches->is_collected = false;
     batches->round_us = batches->again_us = 0;
     /* While disconnected, wait for a new stream only if there are uses to report. */
-    if (!guard_stream_is_admitted(&guard->stream) && (!has_uses || guard->state.fenced || guard->failed))
+    if (!guard_stream_is_admitted(&guard->loop->stream) &&
+        (!has_uses || guard->writer->state.fenced || guard->writer->failed))
         finish_batches(guard);
     guard_wake(guard);
 }
 
 void guard_batches_init(struct lapse_guard *guard)
 {
-    guard->batches.last_task.run = run_last;
-    buf_init(&guard->batches.bytes, LIMIT_OBJECT_BYTES);
-    guard->batches.quiet_us = quiet_until_us(guard, guard_now_us(guard));
+    guard->last_batch_task.run = run_last;
+    buf_init(&guard->loop->batches.bytes, LIMIT_OBJECT_BYTES);
+    guard->loop->batches.quiet_us = quiet_until_us(guard, guard_now_us(guard));
 }

@@ -7,7 +7,8 @@
  * writes only this thread's counter and the grant's use count (guard_tally.h). With a token, the grant is looked up
  * first, because it identifies the subject, which may be locked. */
 #include "base/check.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_refusals.h"
+#include "client/lib/guard/guard_view.h"
 #include "client/lib/reserved.h"
 
 const char *lapse_guard_state_name(enum lapse_guard_state state)

@@ -1,6 +1,5 @@
 /* Decides when and where the guard opens a stream (docs/design/network.md#surviving-a-network-interruption). These
- * heuristics affect only availability: they never change the lease, the cache or a confirmed revision. Only the guard's
- * thread uses them.
+ * heuristics affect only availability: they never change the lease, the cache or a confirmed revision.
  *
  *   the stream's next step is overdue    also register at other nodes (guard_hedge.c); no timeout closes a stream
  *   the link prefers another node        cancel the stream, if enough of the lease remains

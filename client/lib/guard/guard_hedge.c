@@ -8,14 +8,14 @@
  * protocol, a hedge is an ordinary reconnect: the leader bounds a point's lease over all nodes that have admitted
  * it. */
 #include "base/check.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 
 /* Returns the hedge with this request, or an unused slot if `request` is NULL. Returns NULL if there is none. */
 static struct guard_hedge *find_hedge(struct lapse_guard *guard, const struct grpc_request *request)
 {
-    for (size_t i = 0; i < ARRAY_LEN(guard->failover.hedges); i++)
-        if (guard->failover.hedges[i].attempt.request == request)
-            return &guard->failover.hedges[i];
+    for (size_t i = 0; i < ARRAY_LEN(guard->loop->failover.hedges); i++)
+        if (guard->loop->failover.hedges[i].attempt.request == request)
+            return &guard->loop->failover.hedges[i];
     return NULL;
 }
 
@@ -42,14 +42,14 @@ void guard_hedge_start(void *arg, struct link_connection *connection)
         return;
     /* A node that admits the point promptly responds to this ping, which saves a round trip. That matters only while
      * the lease is valid. */
-    if (guard->state.valid_until_us > hedge->attempt.opened_us)
+    if (guard->writer->state.valid_until_us > hedge->attempt.opened_us)
         hedge->attempt.ping = guard_send_early_ping(guard, hedge->attempt.request, hedge->attempt.opened_us);
     guard_wake(guard);
 }
 
 void guard_hedge_cancel(struct lapse_guard *guard, const struct link_connection *connection)
 {
-    struct guard_hedge *const hedges = guard->failover.hedges;
+    struct guard_hedge *const hedges = guard->loop->failover.hedges;
     for (struct guard_hedge *hedge = hedges; hedge < hedges + LIMIT_PEERS; hedge++)
         if (is_running(hedge) && (connection == NULL || strcmp(link_connection_endpoint(hedge->attempt.connection),
                                                                link_connection_endpoint(connection)) == 0))
@@ -64,8 +64,8 @@ void guard_hedge_stop(struct lapse_guard *guard)
 
 bool guard_hedge_is_running(const struct lapse_guard *guard)
 {
-    for (size_t i = 0; i < ARRAY_LEN(guard->failover.hedges); i++)
-        if (is_running(&guard->failover.hedges[i]))
+    for (size_t i = 0; i < ARRAY_LEN(guard->loop->failover.hedges); i++)
+        if (is_running(&guard->loop->failover.hedges[i]))
             return true;
     return false;
 }
@@ -80,13 +80,13 @@ bool guard_hedge_on_message(struct lapse_guard *guard, struct grpc_request *requ
         cancel_hedge(hedge);
         return false;
     }
-    guard->failover.timeouts.slow_starts += guard->state.complete && guard->state.time_us == 0;
+    guard->loop->failover.timeouts.slow_starts += guard->writer->state.complete && guard->writer->state.time_us == 0;
     link_hedge(guard->client->link, 0);
     const struct guard_attempt winner = hedge->attempt;
-    *hedge = (struct guard_hedge){.attempt = guard->stream.attempt};
+    *hedge = (struct guard_hedge){.attempt = guard->loop->stream.attempt};
     guard_hedge_cancel(guard, NULL);
-    client_wait_end(guard->client, &guard->failover.pending);
-    guard->failover.pending.is_idle = false;
+    client_wait_end(guard->client, &guard->loop->failover.pending);
+    guard->loop->failover.pending.is_idle = false;
     guard_stream_detach(guard);
     guard_stream_adopt(guard, &winner);
     return true;
@@ -97,7 +97,7 @@ void guard_hedge_on_end(struct lapse_guard *guard, struct grpc_request *request,
     struct guard_hedge *slot = find_hedge(guard, request);
     CHECK(slot != NULL);
     const struct guard_hedge hedge = *slot;
-    const bool has_lease = guard->state.valid_until_us > guard_now_us(guard);
+    const bool has_lease = guard->writer->state.valid_until_us > guard_now_us(guard);
     *slot = (struct guard_hedge){0};
     /* A node without a leader may have one soon, so its connection is kept for another attempt within the lease. */
     link_call_ended(hedge.attempt.connection, !hedge.has_timed_out && (hedge.is_cancelled || has_lease));
@@ -109,9 +109,9 @@ void guard_hedge_on_end(struct lapse_guard *guard, struct grpc_request *request,
 
 int64_t guard_hedge_expire(struct lapse_guard *guard, int64_t now_us)
 {
-    const int64_t timeout_us = guard_admission_timeout_us(&guard->failover.timeouts, guard_lease_us(guard));
+    const int64_t timeout_us = guard_admission_timeout_us(&guard->loop->failover.timeouts, guard_lease_us(guard));
     int64_t next_us = INT64_MAX;
-    struct guard_hedge *const hedges = guard->failover.hedges;
+    struct guard_hedge *const hedges = guard->loop->failover.hedges;
     for (struct guard_hedge *hedge = hedges; hedge < hedges + LIMIT_PEERS; hedge++) {
         if (!is_running(hedge))
             continue;
@@ -119,7 +119,7 @@ int64_t guard_hedge_expire(struct lapse_guard *guard, int64_t now_us)
             next_us = min_i64(next_us, hedge->attempt.opened_us + timeout_us);
             continue;
         }
-        guard->failover.timeouts.given_up++;
+        guard->loop->failover.timeouts.given_up++;
         hedge->has_timed_out = true;
         cancel_hedge(hedge);
     }

@@ -2,7 +2,7 @@
  *
  * guard_state.c implements the rule. This file verifies signatures, provides the messages for the operator, and passes
  * the position to the application, which stores it for the next process. */
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "net/pki/recovery_key.h"
 #include "proto/command/epoch.h"
 #include "proto/model.h"
@@ -17,12 +17,13 @@ static bool is_zero(const uint8_t bytes[32])
     return memcmp(bytes, zero, sizeof zero) == 0;
 }
 
-void guard_history_begin(struct lapse_guard *guard, const struct lapse_guard_history *history,
-                         const struct guard_head *head)
+void guard_history_init(struct lapse_guard *guard, const struct lapse_guard_history *history,
+                        const struct guard_head *head)
 {
-    struct guard_known *known = &guard->state.known;
+    struct guard_known *known = &guard->writer->state.known;
+    guard->loop->head = *head;
     if (history != NULL) {
-        guard->history = *history;
+        guard->loop->history = *history;
         *known = (struct guard_known){
             .epoch = history->epoch, .revision = history->revision, .has_hash = !is_zero(history->hash)};
         memcpy(known->hash, history->hash, sizeof known->hash);
@@ -36,14 +37,14 @@ void guard_history_begin(struct lapse_guard *guard, const struct lapse_guard_his
 
 static void set_refused(struct lapse_guard *guard, bool refused)
 {
-    pthread_mutex_lock(&guard->lock);
-    guard->history_rejected = refused;
-    pthread_mutex_unlock(&guard->lock);
+    guard_mutex_lock(guard);
+    guard->shared->history_rejected = refused;
+    guard_mutex_unlock(guard);
 }
 
 void guard_history_lost(struct lapse_guard *guard)
 {
-    guard->failed = true;
+    guard->writer->failed = true;
     set_refused(guard, true);
     guard_reset(guard, false);
 }
@@ -51,7 +52,7 @@ void guard_history_lost(struct lapse_guard *guard)
 static bool is_signed(const struct lapse_guard *guard, uint64_t epoch, struct lapse_bytes bytes)
 {
     struct epoch_start start = {0};
-    struct slice key = slice_of(guard->history.recovery_key, sizeof guard->history.recovery_key);
+    struct slice key = slice_of(guard->loop->history.recovery_key, sizeof guard->loop->history.recovery_key);
     if (is_zero(key.data) || !epoch_start_read(slice_of(bytes.data, bytes.len), &start) || start.epoch != epoch ||
         start.hash.len != EPOCH_HASH_BYTES)
         return false;
@@ -62,20 +63,20 @@ static bool is_signed(const struct lapse_guard *guard, uint64_t epoch, struct la
 
 bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered)
 {
-    switch (guard_state_epoch(&guard->state, epoch, is_signed(guard, epoch, registered->epoch_start))) {
+    switch (guard_state_epoch(&guard->writer->state, epoch, is_signed(guard, epoch, registered->epoch_start))) {
     case GUARD_HISTORY_CONTINUES:
         /* Keep the first recovery key, because a party that could replace the key could sign any epoch. */
-        if (is_zero(guard->history.recovery_key) &&
-            registered->recovery_key.len == sizeof guard->history.recovery_key) {
-            memcpy(guard->history.recovery_key, registered->recovery_key.data, registered->recovery_key.len);
-            guard->history_due_us = 0;
+        if (is_zero(guard->loop->history.recovery_key) &&
+            registered->recovery_key.len == sizeof guard->loop->history.recovery_key) {
+            memcpy(guard->loop->history.recovery_key, registered->recovery_key.data, registered->recovery_key.len);
+            guard->loop->history_due_us = 0;
         }
         set_refused(guard, false);
         return true;
     case GUARD_HISTORY_RESTORED:
-        pthread_mutex_lock(&guard->lock);
+        guard_mutex_lock(guard);
         guard_missed_locks_reset(guard);
-        pthread_mutex_unlock(&guard->lock);
+        guard_mutex_unlock(guard);
         guard_reset(guard, false);
         guard_stream_cancel(guard,
                             "the cluster was restored, and its recovery key has signed the restore; registering again");
@@ -88,7 +89,7 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
     }
     /* These messages are short, because they are displayed after the guard's state and the node's address. */
     const char *reason =
-        is_zero(guard->history.recovery_key)
+        is_zero(guard->loop->history.recovery_key)
             ? "the cluster was restored, and this point has no recovery key to verify that; investigate, "
               "then start the point with --accept-new-history"
             : "the cluster was restored, and its recovery key has not signed the restore; run: lapse "
@@ -103,26 +104,26 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
 
 int64_t guard_history_notify(struct lapse_guard *guard, int64_t now_us)
 {
-    const struct guard_known *known = &guard->state.known;
-    const struct lapse_guard_history *reported = &guard->history;
+    const struct guard_known *known = &guard->writer->state.known;
+    const struct lapse_guard_history *reported = &guard->loop->history;
     /* The next process applies only the lifted locks after the stored position (guard_missed_locks.c). */
-    const bool awaits_lock =
-        known->epoch == reported->epoch && guard->missed.newest_revision > guard->missed.settled.revision;
+    const bool awaits_lock = known->epoch == reported->epoch && guard->writer->current->missed.newest_revision >
+                                                                    guard->writer->current->missed.settled.revision;
     bool is_reported =
         awaits_lock || (known->epoch == reported->epoch && known->revision == reported->revision &&
                         (!known->has_hash || memcmp(known->hash, reported->hash, sizeof reported->hash) == 0));
-    if (guard->callbacks.on_history == NULL || known->epoch == 0 || (is_reported && guard->history_due_us != 0))
+    if (guard->callbacks.on_history == NULL || known->epoch == 0 || (is_reported && guard->loop->history_due_us != 0))
         return INT64_MAX;
-    if (now_us < guard->history_due_us)
-        return guard->history_due_us;
+    if (now_us < guard->loop->history_due_us)
+        return guard->loop->history_due_us;
     if (!awaits_lock) {
-        guard->history.epoch = known->epoch;
-        guard->history.revision = known->revision;
-        memset(guard->history.hash, 0, sizeof guard->history.hash);
+        guard->loop->history.epoch = known->epoch;
+        guard->loop->history.revision = known->revision;
+        memset(guard->loop->history.hash, 0, sizeof guard->loop->history.hash);
         if (known->has_hash)
-            memcpy(guard->history.hash, known->hash, sizeof known->hash);
+            memcpy(guard->loop->history.hash, known->hash, sizeof known->hash);
     }
-    guard->history_due_us = now_us + HISTORY_INTERVAL_US;
-    guard->callbacks.on_history(guard->arg, &guard->history);
+    guard->loop->history_due_us = now_us + HISTORY_INTERVAL_US;
+    guard->callbacks.on_history(guard->arg, &guard->loop->history);
     return INT64_MAX;
 }

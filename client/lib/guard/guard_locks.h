@@ -7,7 +7,7 @@
  * A set consists of shards. Successive sets share the unchanged shards, so an event copies only a small part of the
  * locks.
  *
- * A set is published with a view (guard_internal.h), and freed once no check can still access it. If nothing is
+ * A set is published with a view (guard_view.h), and freed once no check can still access it. If nothing is
  * locked there is no set, and the cost for a check is one load. Only the event UNLOCKED lifts a lock. The guard's clock
  * is an upper bound of cluster time, so it would lift the lock too early. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_LOCKS_H

@@ -8,8 +8,7 @@
  *                                        ^      '---> guard_uses.c sends a use count of 0 --.
  *                                        '-------------until the grant has ended------------'
  *
- * There is at most one retainer for each grant. All functions run under the guard's lock, and times are the guard's
- * local time. */
+ * There is at most one retainer for each grant. Times are the guard's local time. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_RETAINERS_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_RETAINERS_H
 

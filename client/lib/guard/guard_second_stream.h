@@ -1,5 +1,5 @@
 /* The guard's side of Enforcement.OpenSecondStream, which delivers the same events as the first stream through the
- * standby node (rule P11 in docs/design/leases.md). Only the guard's thread uses it.
+ * standby node (rule P11 in docs/design/leases.md).
  *
  *   CLOSED --the guard has a lease and a standby connection--> OPENING --first message--> OPEN
  *     ^                                                           |                        |

@@ -8,7 +8,7 @@
 #include "client/rpc.h"
 
 #define BUCKETS_MIN 16u
-/* The table stops growing at this size, so that a rehash never holds the guard's lock for long. */
+/* The table stops growing at this size, so that a rehash never holds the guard's mutex for long. */
 #define BUCKETS_MAX 65536u
 #define GROWTH_FACTOR 4u
 

@@ -7,7 +7,7 @@
  * - Each principal and login key that lock_denies (proto/grant/lock.h) compares.
  * - Its resource, and the SESSION_INDEX_DEPTH outermost subtrees that contain it, apart from that of all resources.
  *
- * The order of the candidates does not depend on the hash key. All functions run under the guard's lock. */
+ * The order of the candidates does not depend on the hash key. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_SESSION_INDEX_H
 #define LAPSE_CLIENT_LIB_GUARD_GUARD_SESSION_INDEX_H
 

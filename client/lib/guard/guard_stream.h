@@ -1,4 +1,4 @@
-/* The guard's side of the stream Enforcement.Subscribe (docs/design/leases.md). Only the guard's thread uses it.
+/* The guard's side of the stream Enforcement.Subscribe (docs/design/leases.md).
  *
  *   CLOSED --adopt--> REGISTERING --`registered`--> ADMITTED --next message--> ESTABLISHED
  *     ^                    |                         |    |                      |    |

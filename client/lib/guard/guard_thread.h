@@ -34,6 +34,10 @@ struct guard_outages {
 lapse_result guard_open_with_traits(const struct lapse_guard_options *options, struct guard_traits traits,
                                     const struct lapse_guard_callbacks *callbacks, void *arg,
                                     struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;
+/* Like guard_open_with_traits, but runs on `thread`, which other guards may share. With NULL it starts a thread. */
+lapse_result guard_open_on(struct client_thread *thread, struct guard_traits traits,
+                           const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
+                           void *arg, struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;
 /* Starts the registration of a guard with `defers_registration`, which fences any other process with the same ID.
  * Further calls have no effect. Call it on the thread that closes the guard. */
 void guard_register(struct lapse_guard *guard);

@@ -4,7 +4,7 @@
  *                    none remains    --> wait in `uses` --> guard_send_due sends it --> WriteResult
  *                                    --> the caller resumes, and tries the next grant after a denial
  *
- * A share is stored in the cache entry, where callers decrement it without the lock. A consumed use is still permitted
+ * A share is stored in the cache entry, where callers decrement it without the mutex. A consumed use is still permitted
  * if the grant has become exhausted meanwhile, because it was one of the grant's uses. It is denied if the grant was
  * removed for any other reason.
  *
@@ -17,7 +17,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_shared.h"
 #include "client/lib/guard/limits.h"
 #include "proto/grant/patterns.h"
 #include "proto/grant/use.h"
@@ -28,40 +28,43 @@
  * the point as FAILED. */
 #define CONFIRMATION_LEASE_DIVISOR 2
 
-/* --- The list of uses, under the lock ----------------------------------------------------------------------------- */
+/* --- The list of uses --------------------------------------------------------------------------------------------- */
 
+GUARD_NEEDS_MUTEX
 static struct guard_use *add_use(struct lapse_guard *guard, struct grant_id grant, uint32_t count)
 {
     struct guard_use *use = mem_alloc(sizeof *use);
     *use = (struct guard_use){
         .grant = grant, .count = count, .permit_by_us = INT64_MAX, .settled = UINT64_MAX, .has_caller = count > 0};
     if (guard->settings.retains_grants)
-        use->retainer = guard_retainers_acquire(&guard->retainers, grant);
+        use->retainer = guard_retainers_acquire(&guard->shared->retainers, grant);
     lapse_request_id_generate(use->request_id);
     clock_condition_init(&use->changed);
-    TAILQ_INSERT_TAIL(&guard->uses, use, entry);
-    guard->n_uses += count > 0;
-    guard->n_exhaustions += count == 0;
+    TAILQ_INSERT_TAIL(&guard->shared->uses, use, entry);
+    guard->shared->n_uses += count > 0;
+    guard->shared->n_exhaustions += count == 0;
     return use;
 }
 
+GUARD_NEEDS_MUTEX
 static void remove_use(struct lapse_guard *guard, struct guard_use *use)
 {
-    guard_retainers_release(&guard->retainers, use->retainer, use->count == 0, guard_now_us(guard));
-    TAILQ_REMOVE(&guard->uses, use, entry);
-    guard->n_uses -= use->count > 0;
-    guard->n_exhaustions -= use->count == 0;
+    guard_retainers_release(&guard->shared->retainers, use->retainer, use->count == 0, guard_now_us(guard));
+    TAILQ_REMOVE(&guard->shared->uses, use, entry);
+    guard->shared->n_uses -= use->count > 0;
+    guard->shared->n_exhaustions -= use->count == 0;
     CHECK(pthread_cond_destroy(&use->changed) == 0);
     free(use);
 }
 
+GUARD_UNSHARED
 void guard_uses_free(struct lapse_guard *guard)
 {
-    for (struct guard_use *next, *use = TAILQ_FIRST(&guard->uses); use != NULL; use = next) {
+    for (struct guard_use *next, *use = TAILQ_FIRST(&guard->shared->uses); use != NULL; use = next) {
         next = TAILQ_NEXT(use, entry);
         remove_use(guard, use);
     }
-    guard_retainers_free(&guard->retainers);
+    guard_retainers_free(&guard->shared->retainers);
 }
 
 /* --- The caller's thread ------------------------------------------------------------------------------------------ */
@@ -98,12 +101,12 @@ static void permit_use(const struct guard_view *view, int64_t deadline_ms, int64
 /* Records that a session may follow a use that was taken from a share. */
 static void expect_session(struct lapse_guard *guard, struct grant_id grant)
 {
-    pthread_mutex_lock(&guard->lock);
+    guard_mutex_lock(guard);
     const int64_t now_us = guard_now_us(guard);
-    struct guard_retainer *retainer = guard_retainers_acquire(&guard->retainers, grant);
+    struct guard_retainer *retainer = guard_retainers_acquire(&guard->shared->retainers, grant);
     guard_retainer_expect_session(retainer, now_us);
-    guard_retainers_release(&guard->retainers, retainer, false, now_us);
-    pthread_mutex_unlock(&guard->lock);
+    guard_retainers_release(&guard->shared->retainers, retainer, false, now_us);
+    guard_mutex_unlock(guard);
 }
 
 /* Decides from the cache. Returns true if the decision is final, and false if a use of `wanted` must be consumed
@@ -147,7 +150,8 @@ static bool decide_locally(struct lapse_guard *guard, const struct lapse_guard_q
 }
 
 /* Completes the decision after the use was consumed. It checks the guard's state, the locks and the grant again. The
- * caller holds the lock, so the guard cannot confirm a revision meanwhile. */
+ * mutex keeps the guard from confirming a revision meanwhile. */
+GUARD_NEEDS_MUTEX
 static void decide_after(struct lapse_guard *guard, const struct guard_use *use, const struct lapse_guard_query *query,
                          const struct wanted *wanted, struct lapse_guard_decision *decision)
 {
@@ -182,6 +186,7 @@ static void decide_after(struct lapse_guard *guard, const struct guard_use *use,
         guard_retainer_expect_session(use->retainer, now_us);
 }
 
+GUARD_NEEDS_MUTEX
 static void wait_done(struct lapse_guard *guard, struct guard_use *use, const struct timespec *until)
 {
     int waited = 0;
@@ -194,7 +199,7 @@ static void wait_done(struct lapse_guard *guard, struct guard_use *use, const st
                          "timeout waiting for the cluster; it is unknown whether the use was consumed");
     else
         (void)lapse_fail(&use->outcome, LAPSE_UNAVAILABLE, "timeout connecting to the cluster%s%s",
-                         guard->message[0] == '\0' ? "" : ": ", guard->message);
+                         guard->shared->message[0] == '\0' ? "" : ": ", guard->shared->message);
 }
 
 /* Consumes `wanted->count` uses at the cluster, and completes the decision if that succeeds. Returns OK, the store's
@@ -203,14 +208,15 @@ static lapse_result consume_uses(struct lapse_guard *guard, const struct lapse_g
                                  const struct wanted *wanted, const struct timespec *until,
                                  struct lapse_guard_decision *decision, struct lapse_error *error)
 {
-    pthread_mutex_lock(&guard->lock);
-    struct guard_use *use = guard->n_uses < LIMIT_GUARD_USES ? add_use(guard, wanted->grant, wanted->count) : NULL;
-    pthread_mutex_unlock(&guard->lock);
+    guard_mutex_lock(guard);
+    struct guard_use *use =
+        guard->shared->n_uses < LIMIT_GUARD_USES ? add_use(guard, wanted->grant, wanted->count) : NULL;
+    guard_mutex_unlock(guard);
     if (use == NULL)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u uses are already waiting for the cluster; retry later",
                           LIMIT_GUARD_USES);
     guard_wake(guard);
-    pthread_mutex_lock(&guard->lock);
+    guard_mutex_lock(guard);
     wait_done(guard, use, until);
     const lapse_result result = lapse_failed(use->outcome.code);
     if (lapse_is_ok(result))
@@ -221,7 +227,7 @@ static lapse_result consume_uses(struct lapse_guard *guard, const struct lapse_g
     use->has_caller = false;
     if (use->done || !use->sent || use->retainer == NULL)
         remove_use(guard, use);
-    pthread_mutex_unlock(&guard->lock);
+    guard_mutex_unlock(guard);
     guard_wake(guard);
     return result;
 }
@@ -285,19 +291,20 @@ lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard
     return result;
 }
 
-/* --- The guard's thread ------------------------------------------------------------------------------------------- */
+/* --- Events and results ------------------------------------------------------------------------------------------- */
 
-void guard_uses_ended(struct lapse_guard *guard, struct grant_id grant, bool by_uses)
+void guard_uses_ended(struct lapse_guard *guard, const struct guard_state *state, int64_t lease_us,
+                      struct grant_id grant, bool by_uses)
 {
     struct guard_use *use;
-    TAILQ_FOREACH (use, &guard->uses, entry) {
+    TAILQ_FOREACH (use, &guard->shared->uses, entry) {
         if (grant_id_compare(use->grant, grant) != 0)
             continue;
         use->ended = use->ended || !by_uses;
-        use->settled = min_u64(use->settled, guard->state.received);
+        use->settled = min_u64(use->settled, state->received);
         /* A barrier completes without a confirmation when the current lease expires. */
-        const int64_t limit_us = guard_now_us(guard) + guard_lease_us(guard) / CONFIRMATION_LEASE_DIVISOR;
-        use->permit_by_us = min_i64(use->permit_by_us, min_i64(limit_us, guard->state.valid_until_us));
+        const int64_t limit_us = guard_now_us(guard) + lease_us / CONFIRMATION_LEASE_DIVISOR;
+        use->permit_by_us = min_i64(use->permit_by_us, min_i64(limit_us, state->valid_until_us));
     }
 }
 
@@ -305,7 +312,7 @@ uint64_t guard_uses_settled(const struct lapse_guard *guard)
 {
     const struct guard_use *use;
     uint64_t settled = UINT64_MAX;
-    TAILQ_FOREACH (use, &guard->uses, entry)
+    TAILQ_FOREACH (use, &guard->shared->uses, entry)
         if (use->has_caller && !use->ended)
             settled = min_u64(settled, use->settled);
     return settled;
@@ -318,25 +325,29 @@ static bool can_exhaust(const struct lapse_guard *guard, const struct guard_entr
     const struct slice resource = slice_of(entry->text + entry->subject_len, entry->resource_len);
     const struct grant_query query = {.subject = guard_entry_subject(entry),
                                       .resource = pattern_is_prefix(resource) ? (struct slice){0} : resource};
-    return entry->uses == entry->max_uses && !guard_is_locked(guard_view(guard), &query);
+    guard_read_begin();
+    const bool is_allowed = entry->uses == entry->max_uses && !guard_is_locked(guard_view(guard), &query);
+    guard_read_end();
+    return is_allowed;
 }
 
-int64_t guard_uses_update(struct lapse_guard *guard, int64_t now_us)
+int64_t guard_uses_update(struct lapse_guard *guard, const struct guard_state *state, int64_t now_us)
 {
     struct guard_retainer *retainer;
     struct guard_use *use;
-    while (guard->n_exhaustions < LIMIT_GUARD_EXHAUSTIONS &&
-           (retainer = guard_retainers_take_due(&guard->retainers, now_us)) != NULL) {
-        const struct guard_entry *entry = guard_cache_get(guard->cache, retainer->grant);
-        if (entry == NULL && guard->state.complete)
+    while (guard->shared->n_exhaustions < LIMIT_GUARD_EXHAUSTIONS &&
+           (retainer = guard_retainers_take_due(&guard->shared->retainers, now_us)) != NULL) {
+        const struct guard_entry *entry = guard_cache_get(guard->shared->current.cache, retainer->grant);
+        if (entry == NULL && state->complete)
             retainer->has_last_use = false; /* The grant has ended. */
         else if (entry != NULL && can_exhaust(guard, entry))
             (void)add_use(guard, retainer->grant, 0);
-        guard_retainers_release(&guard->retainers, retainer, retainer->has_last_use, now_us);
+        guard_retainers_release(&guard->shared->retainers, retainer, retainer->has_last_use, now_us);
     }
-    int64_t due_us =
-        guard->n_exhaustions < LIMIT_GUARD_EXHAUSTIONS ? guard_retainers_due_us(&guard->retainers) : INT64_MAX;
-    TAILQ_FOREACH (use, &guard->uses, entry) {
+    int64_t due_us = guard->shared->n_exhaustions < LIMIT_GUARD_EXHAUSTIONS
+                         ? guard_retainers_due_us(&guard->shared->retainers)
+                         : INT64_MAX;
+    TAILQ_FOREACH (use, &guard->shared->uses, entry) {
         use->ended = use->ended || now_us >= use->permit_by_us;
         if (!use->ended)
             due_us = min_i64(due_us, use->permit_by_us);
@@ -347,14 +358,14 @@ int64_t guard_uses_update(struct lapse_guard *guard, int64_t now_us)
 void guard_uses_ended_all(struct lapse_guard *guard)
 {
     struct guard_use *use;
-    for (use = TAILQ_FIRST(&guard->uses); use != NULL; use = TAILQ_NEXT(use, entry))
+    for (use = TAILQ_FIRST(&guard->shared->uses); use != NULL; use = TAILQ_NEXT(use, entry))
         use->ended = true;
 }
 
 /* A use without a caller is not sent again, because that could consume a use that no request needs. */
 void guard_uses_new_stream(struct lapse_guard *guard)
 {
-    for (struct guard_use *next, *use = TAILQ_FIRST(&guard->uses); use != NULL; use = next) {
+    for (struct guard_use *next, *use = TAILQ_FIRST(&guard->shared->uses); use != NULL; use = next) {
         next = TAILQ_NEXT(use, entry);
         use->sent = false;
         if (!use->has_caller)
@@ -362,6 +373,7 @@ void guard_uses_new_stream(struct lapse_guard *guard)
     }
 }
 
+GUARD_NEEDS_MUTEX
 static void apply_result(struct lapse_guard *guard, struct guard_use *use, const struct guard_write_result *result)
 {
     if (use->retainer != NULL && result->last_use)
@@ -377,7 +389,7 @@ static void apply_result(struct lapse_guard *guard, struct guard_use *use, const
     }
     if (result->code == LAPSE_OK) {
         /* The caller gets one of the uses that were consumed in advance, and the rest remain for later callers. */
-        struct guard_entry *entry = guard_cache_get(guard->cache, use->grant);
+        struct guard_entry *entry = guard_cache_get(guard->shared->current.cache, use->grant);
         if (entry != NULL)
             atomic_fetch_add_explicit(guard_entry_share(entry), use->count - 1, memory_order_relaxed);
     } else if (result->code == LAPSE_RESOURCE_EXHAUSTED && strstr(result->message, TOO_FEW_USES) != NULL) {
@@ -393,11 +405,11 @@ static void apply_result(struct lapse_guard *guard, struct guard_use *use, const
 
 void guard_uses_result(struct lapse_guard *guard, const struct guard_write_result *result)
 {
-    pthread_mutex_lock(&guard->lock);
-    struct guard_use *use = TAILQ_FIRST(&guard->uses);
+    guard_mutex_lock(guard);
+    struct guard_use *use = TAILQ_FIRST(&guard->shared->uses);
     while (use != NULL && strcmp(use->request_id, result->request_id) != 0)
         use = TAILQ_NEXT(use, entry);
     if (use != NULL && use->sent && !use->done)
         apply_result(guard, use, result);
-    pthread_mutex_unlock(&guard->lock);
+    guard_mutex_unlock(guard);
 }

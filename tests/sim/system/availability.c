@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/minmax.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "client/lib/link_internal.h"
 #include "tests/sim/system/catch_up.h"
 #include "tests/sim/system/cluster.h"
@@ -232,8 +232,8 @@ static void record_lost_snapshots(const struct cluster_node *node)
 {
     for (uint32_t i = 0; i < world.n_points; i++) {
         const struct instance *instance = world.points[i].instance;
-        if (instance_has_guard(instance) && instance->guard->staging != NULL &&
-            slice_starts_with(slice_str(instance->guard->endpoint), slice_str(node->host->name)))
+        if (instance_has_guard(instance) && instance->guard->writer->staging != NULL &&
+            slice_starts_with(slice_str(instance->guard->shared->endpoint), slice_str(node->host->name)))
             snapshot_disrupted_us[i] = sim_now_us();
     }
 }
@@ -348,7 +348,7 @@ void availability_run(void *unused)
 /* Returns whether the instance holds a lease that was not shortened, for a ping that it sent after `since_us`. */
 static bool has_full_lease_since(const struct instance *instance, int64_t since_us)
 {
-    const struct guard_state *state = &instance->guard->state;
+    const struct guard_state *state = &instance->guard->writer->state;
     const int64_t age_us = host_clock_us(instance->process->host) - state->last_contact_us;
     return instance_is_deciding(instance) && age_us * 102 / 100 < sim_now_us() - since_us &&
            state->valid_until_us - state->last_contact_us >= instance->point->lease_ms * MILLISECOND;
@@ -409,7 +409,7 @@ void availability_release_bystander(struct instance *instance, const char *reaso
 
 static bool is_scheduled_grant_due(const struct instance *instance)
 {
-    const int64_t now_ms = guard_state_time_ms(&instance->guard->state, host_clock_us(instance->process->host));
+    const int64_t now_ms = guard_state_time_ms(&instance->guard->writer->state, host_clock_us(instance->process->host));
     return scheduled_start_ms != 0 && now_ms > scheduled_start_ms + SCHEDULED_DELAY_MS_MAX;
 }
 
@@ -424,9 +424,9 @@ void availability_check(const struct instance *instance)
         const int64_t since_us = max_i64(instance->started_us, snapshot_disrupted_us[instance->point - world.points]);
         if (sim_now_us() - since_us > get_recovery_us(instance) && !instance_is_deciding(instance))
             oracle_report(AVAILABLE, "%s has not become ready", id);
-        else if (availability_has_profile() && history_has_lease_expiry(instance->guard->instance))
+        else if (availability_has_profile() && history_has_lease_expiry(instance->guard->loop->instance))
             oracle_report(AVAILABLE, "%s was deregistered during its first synchronization", id);
-        else if (availability_has_profile() && instance->guard->resyncs > 0)
+        else if (availability_has_profile() && instance->guard->shared->resyncs > 0)
             oracle_report(AVAILABLE, "%s has restarted its first synchronization", id);
     } else if (!instance_is_deciding(instance)) {
         oracle_report(AVAILABLE, "%s has lost its lease", id);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/random.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "store/command_table.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
@@ -207,7 +207,7 @@ static void await_points(void)
     const uint64_t revision = store_revision(get_store());
     const int64_t deadline_us = sim_now_us() + BURST_TIMEOUT_US;
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
-        for (; point->instance->guard->state.received < revision; thread_sleep(POLL_INTERVAL_US))
+        for (; point->instance->guard->writer->state.received < revision; thread_sleep(POLL_INTERVAL_US))
             if (sim_now_us() > deadline_us)
                 oracle_report(RECOVERY, "%s has not received revision %" PRIu64, point->id, revision);
 }

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "proto/model.h"
 #include "store/operations/limits.h"
 #include "store/store.h"
@@ -361,7 +361,7 @@ static bool has_ended(const struct known_exposure *known, const struct command_r
 {
     /* A point that has not noticed a restore yet still admits users. */
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
-        if (instance_is_deciding(point->instance) && point->instance->guard->state.epoch != history_epoch())
+        if (instance_is_deciding(point->instance) && point->instance->guard->writer->state.epoch != history_epoch())
             return false;
     for (uint32_t i = 0; i < world.n_accesses; i++) {
         const struct access *access = world.accesses[i];

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "proto/model.h"
 #include "tests/sim/system/ageing.h"
 #include "tests/sim/system/cluster.h"
@@ -305,7 +305,8 @@ static uint32_t choose_paths(const struct enforcement_point *point)
     if (!feature_is_enabled(WITH_SINGLE_PATHS) || sim_chance(30))
         return UINT32_MAX;
     for (uint32_t i = 0; i < cluster.n_nodes && instance_has_guard(point->instance); i++)
-        if (slice_starts_with(slice_str(point->instance->guard->endpoint), slice_str(cluster.nodes[i].host->name)) &&
+        if (slice_starts_with(slice_str(point->instance->guard->shared->endpoint),
+                              slice_str(cluster.nodes[i].host->name)) &&
             sim_chance(60))
             return 1u << i;
     return 1u << sim_below(cluster.n_nodes);
@@ -404,7 +405,7 @@ static void lock_point(struct enforcement_point *point)
         return;
     point->is_locked = true;
     if (instance_has_guard(point->instance))
-        memcpy(instance.bytes, point->instance->guard->instance, sizeof instance.bytes);
+        memcpy(instance.bytes, point->instance->guard->loop->instance, sizeof instance.bytes);
     if (!lapse_is_ok(lapse_lock(operator, & args, 60000, &change, NULL)))
         sim_trace("%s may not be locked", point->id);
     else if (!random_id_is_zero(&instance))
@@ -490,7 +491,7 @@ static void inject_reregistration(void *arg)
     for (uint32_t i = 0; i < cluster.n_nodes; i++)
         add_partition(host, cluster.nodes[i].host, 1);
     while (sim_now_us() < world.active_until_us && instance_has_guard(point->instance) &&
-           !history_has_lease_expiry(point->instance->guard->instance))
+           !history_has_lease_expiry(point->instance->guard->loop->instance))
         thread_sleep(20 * MILLISECOND);
     for (uint32_t i = 0; i < cluster.n_nodes; i++)
         add_partition(host, cluster.nodes[i].host, -1);

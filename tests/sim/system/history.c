@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/api.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "node/audit/audit_feed.h"
 #include "node/points/leases.h"
 #include "proto/command/levels.h"
@@ -183,8 +183,9 @@ static void update_grant(const struct store_event *event)
 static void forget_expiry_without_cache(struct random_id instance)
 {
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
-        if (point->instance != NULL && instance_has_guard(point->instance) && point->instance->guard->state.complete &&
-            memcmp(point->instance->guard->instance, instance.bytes, sizeof instance.bytes) == 0)
+        if (point->instance != NULL && instance_has_guard(point->instance) &&
+            point->instance->guard->writer->state.complete &&
+            memcmp(point->instance->guard->loop->instance, instance.bytes, sizeof instance.bytes) == 0)
             return;
     for (uint32_t i = history.n_expired_leases; i-- > 0;)
         if (random_id_equal(&history.expired_leases[i], &instance))

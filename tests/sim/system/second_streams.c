@@ -1,5 +1,5 @@
 /* Counts the revisions that a second stream delivers first, and plants the defects of --break that concern rule P11. */
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "net/http2/h2_budget.h"
 #include "node/api/limits.h"
 #include "node/edge/event_filter.h"
@@ -26,10 +26,10 @@ WRAP(struct point_filter, point_filter_build, (const struct core_call *call))
 
 WRAP(void, guard_second_stream_update, (struct lapse_guard * guard, int64_t now_us))
 {
-    const uint64_t enforced = guard->state.enforced;
-    guard->state.enforced = is_broken(BREAK_SECOND_CONFIRM) ? guard->state.received : enforced;
+    const uint64_t enforced = guard->writer->state.enforced;
+    guard->writer->state.enforced = is_broken(BREAK_SECOND_CONFIRM) ? guard->writer->state.received : enforced;
     __real_guard_second_stream_update(guard, now_us);
-    guard->state.enforced = enforced;
+    guard->writer->state.enforced = enforced;
 }
 
 WRAP(bool, lease_settle_confirmed, (struct lease_leader * leader, struct lease_point *point, int64_t now_us))

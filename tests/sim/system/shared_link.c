@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/envelope.h"
@@ -123,7 +123,7 @@ static int64_t count_snapshots(void)
 {
     uint64_t n = 0;
     for (const struct site_point *point = site.points; point < site.points + SITE_POINTS; point++)
-        n += point->guard != NULL ? point->guard->registrations + point->guard->resyncs : 0;
+        n += point->guard != NULL ? point->guard->shared->registrations + point->guard->shared->resyncs : 0;
     return (int64_t)n;
 }
 
@@ -176,7 +176,8 @@ static void lose_node(void *unused)
     const bool is_frozen = sim_chance(50);
     thread_sleep(2 * SECOND);
     for (const struct site_point *point = site.points; point < site.points + SITE_POINTS; point++)
-        site.snapshots_before += slice_starts_with(slice_str(point->guard->endpoint), slice_str(node->host->name));
+        site.snapshots_before +=
+            slice_starts_with(slice_str(point->guard->shared->endpoint), slice_str(node->host->name));
     sim_trace("%s %s", is_frozen ? "freezes" : "partitions", node->host->name);
     process_set_paused(node->process, is_frozen);
     partition_from_nodes(node->host, !is_frozen);
@@ -243,9 +244,9 @@ static void check_ping_rate(const struct site_point *point)
     for (uint32_t i = 0; i < cluster.n_nodes; i++)
         partition_from_nodes(cluster.nodes[i].host, 1);
     thread_sleep(lease_us + 2 * SECOND);
-    const uint64_t first = point->guard->state.next_ping;
+    const uint64_t first = point->guard->writer->state.next_ping;
     thread_sleep(2 * lease_us);
-    const int64_t pings = (int64_t)(point->guard->state.next_ping - first);
+    const int64_t pings = (int64_t)(point->guard->writer->state.next_ping - first);
     if (pings < usual || pings > 2 * usual + 1)
         oracle_report(AVAILABLE, "a point without a lease has sent %" PRId64 " pings instead of the usual %" PRId64,
                       pings, usual);

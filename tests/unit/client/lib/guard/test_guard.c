@@ -431,10 +431,10 @@ Test(guard, reconnects_without_a_delay_on_its_standby_connection)
     prepare(&f);
     SET(f.edge, reconnect_window_ms, 400);
     open_guard_with_standby(&f);
-    const int64_t not_before_ms = f.guard->failover.pending.not_before_ms;
+    const int64_t not_before_ms = f.guard->loop->failover.pending.not_before_ms;
     fake_edge_stop(f.node);
     WAIT_UNTIL(fake_edge_streams(f.standby) == 1);
-    expect_eq(f.guard->failover.pending.not_before_ms, not_before_ms, "the guard has scheduled no delay");
+    expect_eq(f.guard->loop->failover.pending.not_before_ms, not_before_ms, "the guard has scheduled no delay");
     end(&f);
 }
 
@@ -588,7 +588,7 @@ Test(guard, the_time_before_its_start_does_not_count_as_a_delay_of_its_thread)
     const int64_t opened_ms = clock_boot_ms();
     open_guard(&f);
     WAIT_UNTIL(strstr(status_of(&f).message, "127.0.0.1") != NULL);
-    const int64_t late_ms = f.guard->failover.wait.late_us / 1000;
+    const int64_t late_ms = f.guard->loop->failover.wait.late_us / 1000;
     expect_leq(late_ms, 2 * (clock_boot_ms() - opened_ms + 1), "a real delay counts at most twice");
     end(&f);
 }

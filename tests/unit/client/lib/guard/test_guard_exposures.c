@@ -1,7 +1,7 @@
 /* Tests what a guard reports about sessions whose termination is unverified, when it confirms a revocation, and when a
  * scan for leftover sessions counts as evidence. The rules E1 to E9 are in docs/design/exposures.md. */
 #include "base/clock.h"
-#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/guard_loop.h"
 #include "client/lib/guard/limits.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
@@ -934,7 +934,8 @@ Test(guard_exposures, G5_closing_names_no_grants_while_the_revocation_of_an_earl
     wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE}));
     expect(lapse_is_ok(grant_id_parse(slice_str(fake_edge_id(2)), &next.id)));
     pthread_mutex_lock(&f.guard->lock);
-    guard_sessions_move(&f.guard->sessions, session, &next, true, session->started_ms); /* As at the deadline. */
+    guard_sessions_move(&f.guard->shared->sessions, session, &next, true,
+                        session->started_ms); /* As at the deadline. */
     pthread_mutex_unlock(&f.guard->lock);
     (void)fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);

@@ -200,7 +200,7 @@ Test(guard_second_stream, G5_a_last_use_is_denied_if_the_confirmation_cannot_wai
 static void expect_harmless_failure(struct fixture *f)
 {
     WAIT_FOR(f->edge, f->edge->messages.second.n_open == 0);
-    WAIT_UNTIL(__atomic_load_n(&f->guard->second.backoff_us, __ATOMIC_RELAXED) > 0);
+    WAIT_UNTIL(__atomic_load_n(&f->guard->loop->second.backoff_us, __ATOMIC_RELAXED) > 0);
     expect(permits(f));
     expect_eq(check_action(f, "read").revision, START);
     expect_eq(status_of(f).reconnects, 0);

@@ -185,7 +185,7 @@ static void add_duplicates(struct fixture *f)
 static void use_up_time(struct fixture *f, enum session_work work)
 {
     pthread_mutex_lock(&f->guard->lock);
-    time_debts_charge(&f->guard->sessions.debts, fair_queue_owner(slice_str("user:dev1@example.com")) ^ work,
+    time_debts_charge(&f->guard->shared->sessions.debts, fair_queue_owner(slice_str("user:dev1@example.com")) ^ work,
                       clock_boot_us(), INT32_MAX);
     pthread_mutex_unlock(&f->guard->lock);
 }
@@ -227,10 +227,10 @@ Test(guard_shares, G8_only_a_slow_search_for_a_new_session_is_charged_or_rejecte
     begin(&f);
     put_grant(&f, (struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .resource = "db/prod/customers"});
     lapse_guard_session_close(begin_session(&f, "db/prod/orders", "read", &decision), NULL);
-    expect_eq(f.guard->sessions.debts.all_repaid_us, 0);
+    expect_eq(f.guard->shared->sessions.debts.all_repaid_us, 0);
     add_duplicates(&f);
     lapse_guard_session_close(begin_session(&f, "db/prod/orders", "read", &decision), NULL);
-    expect_gt(f.guard->sessions.debts.all_repaid_us, 0);
+    expect_gt(f.guard->shared->sessions.debts.all_repaid_us, 0);
     use_up_time(&f, SESSION_WORK_START);
     expect_eq(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL).code, LAPSE_RESOURCE_EXHAUSTED);
     lapse_guard_session_close(begin_session(&f, "db/prod/customers", "read", &decision), NULL);
@@ -253,7 +253,7 @@ Test(guard_shares, G8_a_backlog_of_reports_does_not_delay_a_counted_use)
     for (uint32_t i = 0; i < 10; i++)
         expect(lapse_is_ok(lapse_guard_use(f.guard, &query, 60000, &decision, NULL)) && decision.permit);
     pthread_mutex_lock(&f.guard->lock);
-    expect_gt(f.guard->sessions.n_reports, 0);
+    expect_gt(f.guard->shared->sessions.n_reports, 0);
     pthread_mutex_unlock(&f.guard->lock);
     end(&f);
 }
@@ -265,9 +265,9 @@ static bool fill_share(struct fixture *f, const char *subject)
         .query = &(struct grant_query){.subject = slice_str(subject)}, .description = "", .record_us = INT64_MAX};
     const struct session_grant grant = {.deadline_ms = INT64_MAX / 2};
     pthread_mutex_lock(&f->guard->lock);
-    while (guard_sessions_begin(&f->guard->sessions, &grant, &terms, guard_session_time(f->guard).ms) != NULL)
+    while (guard_sessions_begin(&f->guard->shared->sessions, &grant, &terms, guard_session_time(f->guard).ms) != NULL)
         continue;
-    const bool is_overloaded = f->guard->sessions.overload != NULL;
+    const bool is_overloaded = f->guard->shared->sessions.overload != NULL;
     pthread_mutex_unlock(&f->guard->lock);
     return is_overloaded;
 }
@@ -282,7 +282,7 @@ Test(guard_shares, G8_a_guard_that_rejects_a_subject_within_its_share_reports_a_
     expect_str_eq(subject, "user:g", "six subjects have left a 64th of the capacity");
     WAIT_FOR(f.edge, strstr(f.edge->messages.problem, "too many recorded sessions") != NULL);
     pthread_mutex_lock(&f.guard->lock);
-    f.guard->sessions.overload_until_ms -= LIMIT_GUARD_OVERLOAD_MS;
+    f.guard->shared->sessions.overload_until_ms -= LIMIT_GUARD_OVERLOAD_MS;
     pthread_mutex_unlock(&f.guard->lock);
     WAIT_FOR(f.edge, f.edge->messages.problem[0] == '\0');
     end(&f);
