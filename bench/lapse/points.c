@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/thread.h"
 #include "bench/lapse/points_host.h"
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 
 #define READY_MS 120000
 /* Number of points in a process that register concurrently. Thousands of real hosts can register at once, but unlike

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/minmax.h"
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "client/lib/link_internal.h"
 #include "tests/sim/system/catch_up.h"
 #include "tests/sim/system/cluster.h"

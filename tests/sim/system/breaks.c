@@ -4,7 +4,7 @@
  * functions. */
 #include "tests/sim/system/breaks.h"
 
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "net/grpc/grpc_server.h"
 #include "node/api/point_stream.h"
 #include "node/edge/event_filter.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/random.h"
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "store/command_table.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"

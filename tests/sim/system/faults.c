@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "proto/model.h"
 #include "tests/sim/system/ageing.h"
 #include "tests/sim/system/cluster.h"

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/api.h"
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "node/audit/audit_feed.h"
 #include "node/points/leases.h"
 #include "proto/command/levels.h"

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "base/minmax.h"
-#include "client/lib/guard/guard_state.h"
+#include "client/lib/guard/view/guard_state.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/wrap.h"

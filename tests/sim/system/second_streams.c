@@ -1,5 +1,5 @@
 /* Counts the revisions that a second stream delivers first, and plants the defects of --break that concern rule P11. */
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "net/http2/h2_budget.h"
 #include "node/api/limits.h"
 #include "node/edge/event_filter.h"

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "tests/sim/system/availability.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/envelope.h"

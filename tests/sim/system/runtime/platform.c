@@ -21,7 +21,7 @@
 
 /* The two .c files below keep the state of a process in static variables. They are included here so that platform_init
  * can give each simulated process its own copy. */
-#include "client/lib/guard/guard_reaper.c"
+#include "client/lib/guard/view/guard_reaper.c"
 #include "proto/api/health.c"
 
 #define START_WALL_MS INT64_C(1800000000000)

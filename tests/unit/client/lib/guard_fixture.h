@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/lib/guard/guard_loop.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "tests/unit/client/lib/fake_enforcement.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"

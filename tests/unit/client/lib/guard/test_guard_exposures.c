@@ -1,8 +1,8 @@
 /* Tests what a guard reports about sessions whose termination is unverified, when it confirms a revocation, and when a
  * scan for leftover sessions counts as evidence. The rules E1 to E9 are in docs/design/exposures.md. */
 #include "base/clock.h"
-#include "client/lib/guard/guard_loop.h"
 #include "client/lib/guard/limits.h"
+#include "client/lib/guard/stream/guard_loop.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
 static const struct lapse_guard_session_result failed = {.failure = "kill: not permitted"};

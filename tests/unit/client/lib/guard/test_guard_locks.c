@@ -1,6 +1,6 @@
 /* Tests locks in a guard: which are stored, what they deny, and when they are confirmed. The first tests use the lock
  * set in isolation, and the others use a complete guard (guard_fixture.h). */
-#include "client/lib/guard/guard_locks.h"
+#include "client/lib/guard/view/guard_locks.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
 /* --- The lock set in isolation ------------------------------------------------------------------------------------ */

@@ -2,8 +2,8 @@
 #include <stdio.h>
 
 #include "base/hash_table.h"
-#include "client/lib/guard/guard_refusals.h"
 #include "client/lib/guard/limits.h"
+#include "client/lib/guard/view/guard_refusals.h"
 #include "tests/unit/unit.h"
 
 static void count_refusal(struct guard_refusals *refusals, const char *subject, const char *resource, int64_t now_us)

@@ -1,7 +1,7 @@
 /* Tests that a lock or an ID finds its sessions without a scan of the others. */
-#include "client/lib/guard/guard_locks.h"
-#include "client/lib/guard/guard_sessions.h"
 #include "client/lib/guard/limits.h"
+#include "client/lib/guard/sessions/guard_sessions.h"
+#include "client/lib/guard/view/guard_locks.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
 #define LOGIN_KEY "33333333333333333333333333333333"

@@ -1,8 +1,8 @@
 /* Tests what an enforcement point may conclude from pongs and revisions. Any error must be on the safe side (G3, G5,
  * G6). */
 
-#include "client/lib/guard/guard_timeouts.h"
-#include "client/lib/guard/guard_state.h"
+#include "client/lib/guard/stream/guard_timeouts.h"
+#include "client/lib/guard/view/guard_state.h"
 #include "tests/unit/unit.h"
 
 #define EPOCH 7

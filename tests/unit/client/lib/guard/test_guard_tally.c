@@ -4,8 +4,8 @@
 #include <sched.h>
 
 #include "base/check.h"
-#include "client/lib/guard/guard_tally.h"
 #include "client/lib/guard/limits.h"
+#include "client/lib/guard/view/guard_tally.h"
 #include "client/rpc.h"
 #include "proto/grant/use_ledger.h"
 #include "proto/model.h"
