@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 """Usage: check_calls.py BUILD
 
-Checks the layering of the server's object files in BUILD, which must be built completely:
+Checks the layering of the object files in BUILD, which must be built completely:
 
 - An object may only refer to symbols of its own directory, or of one that is listed earlier. docs/ARCHITECTURE.md lists
   the top-level directories, and the README.md of each lists its subdirectories.
-- In store/ and in node/, only a few files may refer to one another in a cycle (CYCLE_MAX).
+- In store/, node/ and client/, only a few files may refer to one another in a cycle (CYCLE_MAX).
 
 check_includes.py cannot see these dependencies if one header declares the functions of several directories."""
 
@@ -18,10 +18,10 @@ import sys
 from check_includes import ARCHITECTURE, Rules, readme_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# client/ and bench/ are not checked, because their tables of commands and of systems refer to directories that come
+# client/cli/ and bench/ are not checked, because their tables of commands and of systems refer to directories that come
 # later in the layering order.
-DIRECTORIES = "base", "net", "proto", "store", "raft", "node"
-CYCLE_MAX = {"store": 5, "node": 10}
+DIRECTORIES = "base", "net", "proto", "store", "raft", "node", "client"
+CYCLE_MAX = {"store": 5, "node": 10, "client": 7, "client/lib": 5}
 
 
 def find_sources(build):
@@ -33,6 +33,7 @@ def find_sources(build):
             entry["output"].split("/")[0] in DIRECTORIES
             and path.is_relative_to(ROOT)
             and not path.is_relative_to(build)
+            and not path.is_relative_to(ROOT / "client/cli")
         ):
             sources[entry["output"]] = path.relative_to(ROOT)
     return sources
@@ -93,12 +94,12 @@ def main():
     rules = Rules(ROOT)
     references = find_references(build, find_sources(build))
     errors, largest = list(check_layers(references, rules)), []
-    for top, limit in CYCLE_MAX.items():
-        within = [reference for reference in references if reference[0].parts[0] == top]
+    for directory, limit in CYCLE_MAX.items():
+        within = [reference for reference in references if reference[0].is_relative_to(directory)]
         if not within:
-            sys.exit(f"cannot check the calls: nm found no references in the objects of {top}/ in {build}")
+            sys.exit(f"cannot check the calls: nm found no references in the objects of {directory}/ in {build}")
         cycles = find_cycles(within)
-        largest.append(f"{max(map(len, cycles), default=0)} files in {top}/")
+        largest.append(f"{max(map(len, cycles), default=0)} files in {directory}/")
         errors += [
             f"{len(cycle)} files form a cycle, and the limit is {limit}: {' '.join(sorted(map(str, cycle)))}"
             for cycle in cycles
@@ -106,7 +107,7 @@ def main():
         ]
     if errors:
         sys.exit("\n".join(errors) + "\nMove the shared function to a lower layer, or its caller to a higher one.")
-    print(f"{len(references)} references follow the layering; the largest cycles have {' and '.join(largest)}")
+    print(f"{len(references)} references follow the layering; the largest cycles have {', '.join(largest)}")
 
 
 if __name__ == "__main__":
