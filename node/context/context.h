@@ -30,7 +30,7 @@ struct core_context {
     struct ring *ring;
     struct disk *disk;
     struct log *log;
-    struct peers *peers; /* Do not use it once `is_closing` is set. */
+    struct peers *peers; /* It has no links once `is_closing` is set. */
     struct replica *replica;
 
     /* False if no quorum has responded for longer than an election takes. Calls that need a quorum are then refused at

@@ -46,8 +46,7 @@ static void io_storage(void *arg, struct storage_job *job)
 static void io_send(void *arg, uint64_t to, struct slice frame)
 {
     struct core *core = arg;
-    if (!core->context.is_closing)
-        peers_send(core->context.peers, to, frame);
+    peers_send(core->context.peers, to, frame);
 }
 
 const struct replica_io core_replica_io = {.clock = io_clock, .storage = io_storage, .send = io_send};

@@ -259,7 +259,7 @@ const char *node_health_explain_no_quorum(const struct node_health *health)
         reason = "this node's disk is stalled: use another node";
     else if (context_get_status(health->context).leader != 0)
         reason = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
-    else if (health->context->is_closing) /* The connections to the other nodes are already freed. */
+    else if (health->context->is_closing)
         reason = "this node is stopping: use another node";
     else if (reaches_majority(health))
         reason =

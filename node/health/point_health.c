@@ -38,7 +38,7 @@ const struct point_states *node_health_describe_points(struct node_health *healt
                                          .cluster_time_ms = context_time_ms(health->context),
                                          .observe = observe_point,
                                          .arg = health};
-    if (health->context->is_closing) /* The connections to the other nodes are already freed. */
+    if (health->context->is_closing) /* The connections to the other nodes are already closed. */
         return &health->points;
     node_health_diagnose(health, &diagnosis);
     input->has_quorum = diagnosis.has_quorum && diagnosis_reaches_majority(&diagnosis);

@@ -55,7 +55,7 @@ static struct leader_view collect_evidence(const struct node_health *health, uin
     struct leader_view view = {0};
     struct viability_evidence *evidence = &view.evidence;
     struct diagnosis diagnosis;
-    if (health->context->is_closing) /* The connections to the other nodes are already freed. */
+    if (health->context->is_closing) /* The connections to the other nodes are already closed. */
         return view;
     node_health_diagnose(health, &diagnosis);
     for (uint32_t i = 0; i < diagnosis.n_members; i++)

@@ -117,7 +117,7 @@ struct directory_claim directory_own_claim(const struct directory *directory)
 
 void directory_on_storage_done(struct directory *directory, const struct storage_job *job)
 {
-    if (log_position_advance(&directory->position, job) && !directory->context->is_closing)
+    if (log_position_advance(&directory->position, job))
         peers_set_position(directory->context->peers, directory->position);
 }
 

@@ -48,12 +48,8 @@ static void release_peers(struct peers *peers)
     if (--peers->alive > 0)
         return;
     CHECK(peers->closing && LIST_EMPTY(&peers->links) && LIST_EMPTY(&peers->peers));
-    void (*closed)(void *) = peers->closed;
-    void *arg = peers->closed_arg;
-    tls_identity_unref(peers->identity);
-    free(peers);
-    if (closed != NULL)
-        closed(arg);
+    if (peers->closed != NULL)
+        peers->closed(peers->closed_arg);
 }
 
 struct transport_peer *peers_find(const struct peers *peers, uint64_t id)
@@ -622,4 +618,13 @@ void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg)
         peers_link_end(link, LAPSE_CANCELLED, "this node is stopping");
     tls_listener_close(peers->listener, on_listener_closed, peers);
     uv_close((uv_handle_t *)&peers->idle_check, on_idle_check_closed);
+}
+
+void peers_free(struct peers *peers)
+{
+    if (peers == NULL)
+        return;
+    CHECK(peers->closing && peers->alive == 0);
+    tls_identity_unref(peers->identity);
+    free(peers);
 }

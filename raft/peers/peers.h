@@ -144,7 +144,10 @@ bool peers_program(const struct peers *peers, uint64_t id, struct peer_program *
  * yet. The string is valid until control returns to the loop. */
 const char *peers_client_endpoint(const struct peers *peers, uint64_t id);
 const struct tls_identity *peers_identity(const struct peers *peers);
-/* Closes all links and the listener. The loop later calls `closed`, and no other callback runs. */
+/* Closes all links and the listener. The loop later calls `closed`, and no other callback runs. Until peers_free, the
+ * other functions behave as if there were no peer, except that peers_port and peers_set_identity must not be called. */
 void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg);
+/* Call this in or after the callback of peers_close. Accepts NULL. */
+void peers_free(struct peers *peers);
 
 #endif

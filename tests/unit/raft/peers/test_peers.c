@@ -40,6 +40,11 @@ static void on_closed(void *arg)
     struct node *node = arg;
     expect_not(node->closed);
     node->closed = true;
+    /* A disk job that completes while a node stops can still change the members. */
+    expect(lapse_is_ok(peers_set(node->peers, 9, "127.0.0.1:1", NULL)));
+    peers_send(node->peers, 9, slice_str("late"));
+    expect_not(peers_is_up(node->peers, 9, true));
+    peers_free(node->peers);
     node->peers = NULL;
 }
 
