@@ -72,10 +72,8 @@ static uint32_t find_median(const uint32_t samples[HEALTH_SYNC_SAMPLES])
 static void measure_syncs(struct node_health *health, int64_t now_ms)
 {
     uint32_t *samples = health->sync_samples_us;
-    uint64_t syncs = 0;
-    for (size_t i = 0; i < ARRAY_LEN(log_sync_times.buckets); i++)
-        syncs += atomic_load_explicit(&log_sync_times.buckets[i], memory_order_relaxed);
-    const uint64_t syncs_us = atomic_load_explicit(&log_sync_times.sum_us, memory_order_relaxed);
+    uint64_t syncs_us;
+    const uint64_t syncs = log_get_sync_totals(health->context->log, &syncs_us);
     if (syncs > health->syncs) {
         memmove(samples + 1, samples, (HEALTH_SYNC_SAMPLES - 1) * sizeof *samples);
         samples[0] = clamp_u32((int64_t)((syncs_us - health->syncs_us) / (syncs - health->syncs)));

@@ -34,7 +34,7 @@ struct node_health {
         int64_t second;
         uint32_t pause_ms, long_pauses;
     } seconds[HEALTH_PAUSE_SECONDS];
-    uint64_t syncs, syncs_us; /* The count and the sum of log_sync_times in the last round. */
+    uint64_t syncs, syncs_us; /* The results of log_get_sync_totals in the last round. */
     int64_t synced_ms;        /* Time of the last round with a sync. */
     /* The mean duration of a sync in each of the latest rounds that had one, newest first. */
     uint32_t sync_samples_us[HEALTH_SYNC_SAMPLES];

@@ -284,6 +284,13 @@ void log_state_free(struct log_state *state)
     *state = (struct log_state){0};
 }
 
+uint64_t log_get_sync_totals(const struct log *log, uint64_t *total_us)
+{
+    const uint64_t syncs = atomic_load(&log->total_syncs);
+    *total_us = atomic_load(&log->total_sync_us);
+    return syncs;
+}
+
 bool log_is_low_on_space(const struct log *log)
 {
     return atomic_load(&log->low_on_space);

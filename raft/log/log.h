@@ -71,6 +71,9 @@ lapse_result log_open(struct disk *disk, const struct log_options *options, stru
 void log_state_free(struct log_state *state);
 void log_close(struct log *log);
 
+/* Returns the number of syncs of entries since log_open, and sets `*total_us` to their total duration. Any thread may
+ * call this function. */
+uint64_t log_get_sync_totals(const struct log *log, uint64_t *total_us);
 /* Returns true while the free space is below `reserve_bytes`, or the log has started to use the reserved space. New
  * grants are then refused, but revocations and expiry continue. Any thread may call this function. */
 bool log_is_low_on_space(const struct log *log);

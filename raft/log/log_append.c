@@ -207,7 +207,10 @@ lapse_result log_sync(struct log *log, struct lapse_error *error)
         result = log->disk->ops->sync(log->disk, log->tail.file, error);
     if (!lapse_is_ok(result))
         return result;
-    histogram_add(&log_sync_times, clock_boot_us() - began_us);
+    const int64_t took_us = clock_boot_us() - began_us;
+    histogram_add(&log_sync_times, took_us);
+    atomic_fetch_add(&log->total_sync_us, (uint64_t)took_us);
+    atomic_fetch_add(&log->total_syncs, 1);
     log->tail.synced = log->tail.at.index;
     if (++log->syncs >= LOG_SPACE_SAMPLE_SYNCS)
         log_sample_space(log);

@@ -98,6 +98,7 @@ struct log {
     unsigned syncs;            /* Number of syncs since free space was last checked. */
     struct lapse_error poison; /* The first failure. Once it is set, all LOG jobs are aborted. */
 
+    _Atomic(uint64_t) total_syncs, total_sync_us; /* See log_get_sync_totals. */
     _Atomic(bool) has_missing_files;
     _Atomic(bool) low_on_space;
     _Atomic(uint64_t) free_bytes; /* Free space at the last check. */
