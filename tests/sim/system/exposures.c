@@ -303,7 +303,8 @@ static bool concerns_checker(const struct command_run *command)
         if (scope_overlaps(slice_str(scope), slice_str(world.grants[i]->resource)) &&
             may_end_use(command, world.grants[i]))
             return true;
-    /* A restore or retention loses grants, and a limit merges the checker's record. The load has grants for all resources. */
+    /* A restore or retention loses grants, and a limit merges the checker's record. The load has grants for all
+     * resources. */
     return (history_epoch() > 1 || small_store_may_lack_grants() || feature_is_enabled(WITH_LOW_LIMITS) ||
             (command->coverage == COVERS_RESOURCE && availability_has_profile())) &&
            !is_out_of_scope(command, slice_str(scope));
