@@ -3,13 +3,10 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/queue.h>
-#include <uv.h>
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/thread.h"
 #include "base/wire.h"
-#include "net/grpc/grpc_server.h"
 #include "net/pki/recovery_key.h"
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"
@@ -18,7 +15,6 @@
 #include "proto/model.h"
 #include "tests/unit/watch_event.h"
 #include "tests/unit/net/tls_fixture.h"
-#include "tests/unit/net/reserved_port.h"
 
 /* A message or action for all streams of a node. */
 struct errand {
@@ -39,25 +35,14 @@ struct fake_stream {
     uint64_t received, enforced;
 };
 
-struct connection {
-    TAILQ_ENTRY(connection) entry;
-    struct fake_edge_node *node;
-    struct grpc_connection *grpc;
-};
-
-struct fake_edge_node {
+/* The state of this service at one node. */
+struct edge_node {
     struct fake_edge *edge;
-    uv_loop_t loop;
-    uv_async_t wake;
-    pthread_t thread;
-    struct tls_identity *identity;
-    struct tls_listener *listener;
-    uint16_t port;
-    bool stop, stopping, mute;     /* These flags are protected by the lock of struct fake_edge. */
+    struct fake_node *node;
+    bool mute;                     /* Protected by the lock of struct fake_edge. */
     STAILQ_HEAD(, errand) errands; /* Protected by the lock of struct fake_edge. */
-    _Atomic uint32_t n_streams, n_standbys;
+    _Atomic uint32_t n_streams;
     struct grpc_call *second_stream;
-    TAILQ_HEAD(, connection) connections;
     TAILQ_HEAD(, fake_stream) streams;
 };
 
@@ -132,9 +117,7 @@ static uint32_t event_type(const struct fake_grant *grant)
 
 static void send_buf(struct grpc_call *call, struct buf *bytes)
 {
-    struct blob *blob = blob_new(buf_slice(bytes));
-    (void)grpc_call_send(call, blob);
-    blob_unref(blob);
+    fake_node_send(call, buf_slice(bytes));
     buf_free(bytes);
 }
 
@@ -260,10 +243,9 @@ static void push_event(struct fake_edge *edge, struct fake_stream *stream)
 
 /* --- Messages from the guard -------------------------------------------------------------------------------------- */
 
-static struct fake_edge_node *node_of(struct grpc_call *call)
+static struct edge_node *node_of(struct grpc_call *call)
 {
-    struct connection *connection = grpc_connection_owner(grpc_call_connection(call));
-    return connection->node;
+    return fake_node_state(fake_node_of(call));
 }
 
 static void note_registration(struct fake_messages *messages, const lapse_v1_Registration *message)
@@ -298,7 +280,7 @@ static uint32_t first_index_after(const struct fake_edge *edge, uint64_t revisio
     return i;
 }
 
-static void on_registration(struct fake_edge_node *node, struct grpc_call *call, const lapse_v1_Registration *message)
+static void on_registration(struct edge_node *node, struct grpc_call *call, const lapse_v1_Registration *message)
 {
     struct fake_edge *edge = node->edge;
     note_registration(&edge->messages, message);
@@ -327,7 +309,7 @@ static void on_registration(struct fake_edge_node *node, struct grpc_call *call,
     push_event(edge, stream);
 }
 
-static void on_ping(struct fake_edge_node *node, struct grpc_call *call, uint64_t sequence)
+static void on_ping(struct edge_node *node, struct grpc_call *call, uint64_t sequence)
 {
     struct fake_edge *edge = node->edge;
     const struct fake_stream *stream = grpc_call_data(call);
@@ -350,8 +332,8 @@ static void append_event(struct fake_edge *edge, const struct fake_grant *grant)
 
 static void wake_all(struct fake_edge *edge)
 {
-    for (uint32_t i = 0; i < edge->n_nodes; i++)
-        CHECK(uv_async_send(&edge->nodes[i]->wake) == 0);
+    for (uint32_t i = 0; i < edge->cluster->n_nodes; i++)
+        fake_node_wake(edge->cluster->nodes[i]);
 }
 
 static enum lapse_code spend_uses(struct fake_edge *edge, const lapse_v1_UseReport *use, bool *is_last_use)
@@ -400,7 +382,7 @@ static void on_session_report(struct fake_edge *edge, struct grpc_call *call, ui
     answer_report(edge, call, request_id);
 }
 
-static void on_use(struct fake_edge_node *node, struct grpc_call *call, const lapse_v1_UseReport *use)
+static void on_use(struct edge_node *node, struct grpc_call *call, const lapse_v1_UseReport *use)
 {
     struct fake_edge *edge = node->edge;
     struct buf bytes;
@@ -437,7 +419,7 @@ static void note_ack(struct fake_messages *messages, struct fake_stream *stream,
     messages->enforced = stream->enforced;
 }
 
-static void on_word(struct fake_edge_node *node, struct grpc_call *call, const lapse_v1_SubscribeRequest *request)
+static void on_word(struct edge_node *node, struct grpc_call *call, const lapse_v1_SubscribeRequest *request)
 {
     struct fake_messages *messages = &node->edge->messages;
     switch (request->which_kind) {
@@ -484,7 +466,7 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
 }
 
 /* Records a use batch and responds to it as to a single use. */
-static void on_batch(struct fake_edge_node *node, struct grpc_call *call, struct slice message)
+static void on_batch(struct edge_node *node, struct grpc_call *call, struct slice message)
 {
     struct fake_messages *messages = &node->edge->messages;
     struct wire_reader reader = wire_reader(message);
@@ -541,7 +523,7 @@ static void on_exposures(struct fake_edge *edge, struct grpc_call *call, struct 
 static void on_message(struct grpc_call *call, struct slice message)
 {
     static __thread lapse_v1_SubscribeRequest request;
-    struct fake_edge_node *node = node_of(call);
+    struct edge_node *node = node_of(call);
     CHECK(lapse_is_ok(proto_decode(lapse_v1_SubscribeRequest_fields, message, &request, NULL)));
     pthread_mutex_lock(&node->edge->lock);
     if (request.which_kind == lapse_v1_SubscribeRequest_use_batch_tag)
@@ -560,7 +542,7 @@ static void on_half_close(struct grpc_call *call)
 
 static void on_stream_close(struct grpc_call *call)
 {
-    struct fake_edge_node *node = node_of(call);
+    struct edge_node *node = node_of(call);
     struct fake_stream *stream = grpc_call_data(call);
     if (stream == NULL)
         return;
@@ -569,31 +551,9 @@ static void on_stream_close(struct grpc_call *call)
     free(stream);
 }
 
-static void on_health(struct grpc_call *call, struct slice message)
-{
-    struct blob *serving = blob_new(slice_str("\x08\x01"));
-    (void)message;
-    (void)grpc_call_send(call, serving);
-    blob_unref(serving);
-}
-
-/* Keeps the call open, and never sends a hint. */
-static void on_standby(struct grpc_call *call, struct slice message)
-{
-    (void)message;
-    grpc_call_set_data(call, node_of(call));
-    atomic_fetch_add(&node_of(call)->n_standbys, 1);
-}
-
-static void on_standby_close(struct grpc_call *call)
-{
-    if (grpc_call_data(call) != NULL)
-        atomic_fetch_sub(&node_of(call)->n_standbys, 1);
-}
-
 static void on_second_message(struct grpc_call *call, struct slice message)
 {
-    struct fake_edge_node *node = node_of(call);
+    struct edge_node *node = node_of(call);
     struct fake_messages *messages = &node->edge->messages;
     lapse_v1_SecondStreamRequest request;
     CHECK(lapse_is_ok(proto_decode(lapse_v1_SecondStreamRequest_fields, message, &request, NULL)));
@@ -612,7 +572,7 @@ static void on_second_message(struct grpc_call *call, struct slice message)
 
 static void on_second_close(struct grpc_call *call)
 {
-    struct fake_edge_node *node = grpc_call_data(call);
+    struct edge_node *node = grpc_call_data(call);
     if (node == NULL)
         return;
     pthread_mutex_lock(&node->edge->lock);
@@ -633,72 +593,15 @@ static const struct grpc_method methods[] = {
      .on_message = on_message,
      .on_half_close = on_half_close,
      .on_close = on_stream_close},
-    {.path = "/lapse.v1.Cluster/Standby", .on_message = on_standby, .on_close = on_standby_close},
-    {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health},
 };
 
-/* --- Connections and threads -------------------------------------------------------------------------------------- */
+/* --- Errands ------------------------------------------------------------------------------------------------------ */
 
-static bool on_open(struct grpc_connection *connection, const struct stream_peer *peer)
-{
-    (void)connection, (void)peer;
-    return true;
-}
-
-static lapse_result admit_call(struct grpc_connection *connection, const struct grpc_method *method,
-                               struct lapse_error *error)
-{
-    (void)connection, (void)method, (void)error;
-    return lapse_ok();
-}
-
-static void on_close(struct grpc_connection *grpc, const struct lapse_error *why)
-{
-    struct connection *connection = grpc_connection_owner(grpc);
-    (void)why;
-    TAILQ_REMOVE(&connection->node->connections, connection, entry);
-    free(connection);
-}
-
-static const struct grpc_server_handler server_handler = {on_open, admit_call, on_close};
-
-static bool on_accept(void *arg, struct stream *stream, const char *address)
-{
-    struct fake_edge_node *node = arg;
-    (void)address;
-    if (node->stopping)
-        return false;
-    struct connection *connection = mem_calloc(1, sizeof *connection);
-    connection->node = node;
-    TAILQ_INSERT_TAIL(&node->connections, connection, entry);
-    connection->grpc =
-        grpc_serve(&node->loop, stream, methods, ARRAY_LEN(methods),
-                   &(struct grpc_server_limits){.call_queue_max = 64 << 20}, &server_handler, connection);
-    return true;
-}
-
-static void on_listener_closed(void *arg)
-{
-    struct fake_edge_node *node = arg;
-    uv_close((uv_handle_t *)&node->wake, NULL);
-}
-
-static void break_connections(struct fake_edge_node *node)
-{
-    struct lapse_error why = {LAPSE_UNAVAILABLE, "killed"};
-    struct connection *connection;
-    for (connection = TAILQ_FIRST(&node->connections); connection != NULL; connection = TAILQ_NEXT(connection, entry)) {
-        struct stream *stream = grpc_connection_stream(connection->grpc);
-        if (stream != NULL)
-            stream_close(stream, &why);
-    }
-}
-
-static void run_errand(struct fake_edge_node *node, const struct errand *errand)
+static void run_errand(struct edge_node *node, const struct errand *errand)
 {
     struct fake_stream *stream;
     if (errand->kind == ERRAND_CUT)
-        break_connections(node);
+        fake_node_drop_connections(node->node);
     for (stream = TAILQ_FIRST(&node->streams); stream != NULL; stream = TAILQ_NEXT(stream, entry)) {
         struct buf bytes;
         buf_init(&bytes, LIMIT_MESSAGE_OUT);
@@ -723,18 +626,15 @@ static void run_errand(struct fake_edge_node *node, const struct errand *errand)
 
 static void run_second_stream_errand(struct grpc_call *call, const struct errand *errand)
 {
-    if (errand->kind == ERRAND_FINISH) {
+    if (errand->kind == ERRAND_FINISH)
         grpc_call_finish(call, errand->code, "ended");
-        return;
-    }
-    struct blob *blob = blob_new(slice_of(errand->bytes, errand->len));
-    (void)grpc_call_send(call, blob);
-    blob_unref(blob);
+    else
+        fake_node_send(call, slice_of(errand->bytes, errand->len));
 }
 
-static void on_wake(uv_async_t *async)
+static void on_wake(struct fake_node *woken)
 {
-    struct fake_edge_node *node = async->data;
+    struct edge_node *node = fake_node_state(woken);
     struct fake_stream *stream;
     struct errand *errand;
     pthread_mutex_lock(&node->edge->lock);
@@ -748,88 +648,25 @@ static void on_wake(uv_async_t *async)
             run_second_stream_errand(node->second_stream, errand);
         free(errand);
     }
-    if (node->stop && !node->stopping) {
-        node->stopping = true;
-        break_connections(node);
-        tls_listener_close(node->listener, on_listener_closed, node);
-    }
     pthread_mutex_unlock(&node->edge->lock);
 }
 
-static void *node_main(void *arg)
+static void *create_state(void *edge, struct fake_node *started)
 {
-    struct fake_edge_node *node = arg;
-    CHECK(uv_run(&node->loop, UV_RUN_DEFAULT) == 0);
-    return NULL;
-}
-
-static struct fake_edge_node *start_node(struct fake_edge *edge, uint16_t port, const char *certificate)
-{
-    struct fake_edge_node *node = mem_calloc(1, sizeof *node);
-    struct tls_options options = {.alpn = "h2"};
-    struct lapse_error error = {0};
-    node->edge = edge;
+    struct edge_node *node = mem_alloc(sizeof *node);
+    *node = (struct edge_node){.edge = edge, .node = started};
     STAILQ_INIT(&node->errands);
-    TAILQ_INIT(&node->connections);
     TAILQ_INIT(&node->streams);
-    CHECK(uv_loop_init(&node->loop) == 0 && uv_async_init(&node->loop, &node->wake, on_wake) == 0);
-    node->wake.data = node;
-    node->identity = fixture_identity(edge->pki, certificate);
-    node->port = port != 0 ? port : reserve_port();
-    expect(lapse_is_ok(tls_listen(&node->loop, "127.0.0.1", node->port, TLS_PORT_ALONE, node->identity, &options,
-                                  on_accept, node, &node->listener, &error)),
-           "%s", error.message);
-    pthread_mutex_lock(&edge->lock);
-    CHECK(edge->n_nodes < ARRAY_LEN(edge->nodes));
-    edge->nodes[edge->n_nodes++] = node;
-    pthread_mutex_unlock(&edge->lock);
-    CHECK(thread_start(&node->thread, node_main, node) == 0); /* This blocks SIGPIPE. */
     return node;
 }
 
-struct fake_edge_node *fake_edge_start(struct fake_edge *edge, uint16_t port)
+uint32_t fake_edge_streams(struct fake_node *node)
 {
-    return start_node(edge, port, "node");
+    struct edge_node *state = fake_node_state(node);
+    return atomic_load(&state->n_streams);
 }
 
-struct fake_edge_node *fake_edge_start_second(struct fake_edge *edge)
-{
-    fixture_issue(edge->pki, "lapse/node/2", "node2");
-    return start_node(edge, 0, "node2");
-}
-
-void fake_edge_stop(struct fake_edge_node *node)
-{
-    struct fake_edge *edge = node->edge;
-    pthread_mutex_lock(&edge->lock);
-    for (uint32_t i = 0; i < edge->n_nodes; i++)
-        if (edge->nodes[i] == node)
-            edge->nodes[i] = edge->nodes[--edge->n_nodes];
-    node->stop = true;
-    pthread_mutex_unlock(&edge->lock);
-    CHECK(uv_async_send(&node->wake) == 0);
-    CHECK(pthread_join(node->thread, NULL) == 0);
-    CHECK(uv_loop_close(&node->loop) == 0);
-    tls_identity_unref(node->identity);
-    free(node);
-}
-
-uint16_t fake_edge_port(const struct fake_edge_node *node)
-{
-    return node->port;
-}
-
-uint32_t fake_edge_streams(struct fake_edge_node *node)
-{
-    return atomic_load(&node->n_streams);
-}
-
-uint32_t fake_edge_standbys(struct fake_edge_node *node)
-{
-    return atomic_load(&node->n_standbys);
-}
-
-static void errand_add(struct fake_edge_node *node, int kind, enum lapse_code code, struct slice bytes)
+static void errand_add(struct edge_node *node, int kind, enum lapse_code code, struct slice bytes)
 {
     struct errand *errand = mem_calloc(1, sizeof *errand + bytes.len + 1);
     errand->kind = kind;
@@ -840,34 +677,38 @@ static void errand_add(struct fake_edge_node *node, int kind, enum lapse_code co
     if (bytes.len > 0)
         memcpy(errand->bytes, bytes.data, bytes.len);
     STAILQ_INSERT_TAIL(&node->errands, errand, entry);
-    CHECK(uv_async_send(&node->wake) == 0);
+    fake_node_wake(node->node);
 }
 
 static void errand_all(struct fake_edge *edge, int kind, enum lapse_code code, struct slice bytes)
 {
-    for (uint32_t i = 0; i < edge->n_nodes; i++)
-        errand_add(edge->nodes[i], kind, code, bytes);
+    for (uint32_t i = 0; i < edge->cluster->n_nodes; i++)
+        errand_add(fake_node_state(edge->cluster->nodes[i]), kind, code, bytes);
 }
 
-void fake_edge_disconnect(struct fake_edge_node *node)
+static void errand_one(struct edge_node *node, int kind)
 {
     pthread_mutex_lock(&node->edge->lock);
-    errand_add(node, ERRAND_CUT, LAPSE_OK, slice_of(NULL, 0));
+    errand_add(node, kind, LAPSE_OK, slice_of(NULL, 0));
     pthread_mutex_unlock(&node->edge->lock);
 }
 
-void fake_edge_goaway(struct fake_edge_node *node)
+void fake_edge_disconnect(struct fake_node *node)
 {
-    pthread_mutex_lock(&node->edge->lock);
-    errand_add(node, ERRAND_GOAWAY, LAPSE_OK, slice_of(NULL, 0));
-    pthread_mutex_unlock(&node->edge->lock);
+    errand_one(fake_node_state(node), ERRAND_CUT);
 }
 
-void fake_edge_mute(struct fake_edge_node *node, bool mute)
+void fake_edge_goaway(struct fake_node *node)
 {
-    pthread_mutex_lock(&node->edge->lock);
-    node->mute = mute;
-    pthread_mutex_unlock(&node->edge->lock);
+    errand_one(fake_node_state(node), ERRAND_GOAWAY);
+}
+
+void fake_edge_mute(struct fake_node *node, bool mute)
+{
+    struct edge_node *state = fake_node_state(node);
+    pthread_mutex_lock(&state->edge->lock);
+    state->mute = mute;
+    pthread_mutex_unlock(&state->edge->lock);
 }
 
 /* --- The history -------------------------------------------------------------------------------------------------- */
@@ -880,19 +721,19 @@ struct fake_edge *fake_edge_new(void)
     edge->revision = 10;
     edge->ttl_ms = 3000;
     edge->time_base_us = 1750000000000000 - clock_boot_us();
-    edge->pki = fixture_ca("test.lapse");
-    fixture_issue(edge->pki, "lapse/node/1", "node");
-    fixture_issue(edge->pki, "edge/eu-1", "edge");
-    CHECK(lapse_is_ok(recovery_key_make(edge->pki, NULL, NULL)));
-    CHECK(lapse_is_ok(recovery_key_read_public(fixture_path(edge->pki, "recovery.pub"), edge->recovery_key, NULL)));
+    edge->cluster = fake_cluster_new();
+    edge->cluster->service =
+        (struct fake_service){methods, ARRAY_LEN(methods), {.call_queue_max = 64 << 20}, create_state, on_wake, edge};
+    fixture_issue(edge->cluster->pki, "edge/eu-1", "edge");
+    CHECK(lapse_is_ok(recovery_key_make(edge->cluster->pki, NULL, NULL)));
+    CHECK(lapse_is_ok(
+        recovery_key_read_public(fixture_path(edge->cluster->pki, "recovery.pub"), edge->recovery_key, NULL)));
     return edge;
 }
 
 void fake_edge_free(struct fake_edge *edge)
 {
-    while (edge->n_nodes > 0)
-        fake_edge_stop(edge->nodes[0]);
-    fixture_remove(edge->pki);
+    fake_cluster_free(edge->cluster);
     pthread_mutex_destroy(&edge->lock);
     free(edge);
 }
@@ -1015,7 +856,7 @@ void fake_edge_restore(struct fake_edge *edge, uint64_t epoch, uint64_t revision
                                 .revision = revision,
                                 .hash = slice_of(statement.hash, sizeof statement.hash)};
     if (key != NULL) {
-        (void)snprintf(path, sizeof path, "%s/%s", edge->pki, key);
+        (void)snprintf(path, sizeof path, "%s/%s", edge->cluster->pki, key);
         CHECK(lapse_is_ok(epoch_sign(&statement, path, NULL, signature, NULL)));
         start.signature = slice_of(signature, sizeof signature);
     }
@@ -1090,14 +931,4 @@ void fake_edge_event(struct fake_edge *edge, uint64_t epoch, uint64_t revision, 
 int64_t fake_edge_time_ms(struct fake_edge *edge)
 {
     return (edge->time_base_us + clock_boot_us()) / 1000;
-}
-
-const char *fake_edge_endpoints(struct fake_edge *edge)
-{
-    static char text[256];
-    size_t len = 0;
-    for (uint32_t i = 0; i < edge->n_nodes; i++)
-        len +=
-            (size_t)snprintf(text + len, sizeof text - len, "%s127.0.0.1:%u", i == 0 ? "" : ",", edge->nodes[i]->port);
-    return text;
 }

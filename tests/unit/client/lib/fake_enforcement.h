@@ -1,6 +1,5 @@
-/* Fake nodes for the guard's tests. They are real TLS and gRPC servers on 127.0.0.1 that serve
- * lapse.v1.Enforcement/Subscribe from one synthetic history and inject faults on demand. The generated codec decodes
- * the guard's messages. */
+/* The service lapse.v1.Enforcement for fake nodes (fake_node.h). It serves guards from one synthetic history and
+ * injects faults on demand. The generated codec decodes the guard's messages. */
 #ifndef LAPSE_TESTS_UNIT_CLIENT_LIB_FAKE_ENFORCEMENT_H
 #define LAPSE_TESTS_UNIT_CLIENT_LIB_FAKE_ENFORCEMENT_H
 
@@ -11,6 +10,7 @@
 #include "base/limits.h"
 #include "base/result.h"
 #include "proto/grant/lock.h"
+#include "tests/unit/client/lib/fake_node.h"
 
 #define FAKE_LOG_MAX 65536
 #define FAKE_MESSAGES_MAX 4096
@@ -94,8 +94,8 @@ struct fake_messages {
 };
 
 struct fake_edge {
-    pthread_mutex_t lock; /* Protects all fields. */
-    char *pki;
+    struct fake_cluster *cluster; /* The nodes and their certificates. Its own history is not used. */
+    pthread_mutex_t lock;         /* Protects all fields below. */
     uint64_t epoch, revision;
     uint64_t ring;                  /* Oldest revision after which a stream can resume. */
     struct fake_grant grants[4096]; /* Indexed by grant number. */
@@ -131,32 +131,23 @@ struct fake_edge {
     const char *refusal;             /* Message for `refuses`, or NULL for a default. */
     /* Error code for the next request to consume a use. Later requests are not affected. */
     enum lapse_code refuses_uses;
-    uint8_t recovery_key[32]; /* Public key; the private key is pki/recovery.key. */
+    uint8_t recovery_key[32]; /* Public key; the private key is recovery.key in the cluster's `pki`. */
     uint8_t epoch_start[512]; /* An encoded lapse.v1.EpochStart. */
     size_t epoch_start_len;
-    struct fake_edge_node *nodes[4];
-    uint32_t n_nodes;
 };
 
 struct fake_edge *fake_edge_new(void);
 void fake_edge_free(struct fake_edge *edge);
-struct fake_edge_node;
-struct fake_edge_node *fake_edge_start(struct fake_edge *edge, uint16_t port);
-/* Starts a node with the ID 2. All other nodes have the ID 1. */
-struct fake_edge_node *fake_edge_start_second(struct fake_edge *edge);
-uint16_t fake_edge_port(const struct fake_edge_node *node);
-void fake_edge_stop(struct fake_edge_node *node); /* Stops abruptly, like kill -9. */
 /* Starts a later epoch that continues from an earlier revision. The record of the epoch's start is signed with the
- * private key `key` in `pki`, or is unsigned if no key is given. Streams are not notified. */
+ * private key `key` in the cluster's `pki`, or is unsigned if no key is given. Streams are not notified. */
 void fake_edge_restore(struct fake_edge *edge, uint64_t epoch, uint64_t revision, const char *key);
 /* Drops all connections. The node still accepts new ones. */
-void fake_edge_disconnect(struct fake_edge_node *node);
+void fake_edge_disconnect(struct fake_node *node);
 /* Sends GOAWAY on the connection of each stream. The streams stay open. */
-void fake_edge_goaway(struct fake_edge_node *node);
+void fake_edge_goaway(struct fake_node *node);
 /* Stops or resumes this node's pongs. */
-void fake_edge_mute(struct fake_edge_node *node, bool mute);
-uint32_t fake_edge_streams(struct fake_edge_node *node);
-uint32_t fake_edge_standbys(struct fake_edge_node *node); /* Open calls of Cluster.Standby. */
+void fake_edge_mute(struct fake_node *node, bool mute);
+uint32_t fake_edge_streams(struct fake_node *node);
 
 /* Changes a grant and sends the event on all streams. Returns the revision. */
 uint64_t fake_edge_put(struct fake_edge *edge, const struct fake_grant *grant);
@@ -181,6 +172,5 @@ void fake_edge_event(struct fake_edge *edge, uint64_t epoch, uint64_t revision, 
 
 int64_t fake_edge_time_ms(struct fake_edge *edge);
 const char *fake_edge_id(uint32_t number); /* Returns a grant's ID as a string. The last 8 results stay valid. */
-const char *fake_edge_endpoints(struct fake_edge *edge);
 
 #endif

@@ -7,7 +7,6 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/thread.h"
-#include "net/grpc/grpc_server.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
 #include "proto/api/encode.h"
@@ -29,6 +28,8 @@ struct connection {
 
 struct fake_node {
     struct fake_cluster *cluster;
+    struct grpc_method methods[16];
+    void *state; /* See struct fake_service. */
     uv_loop_t loop;
     uv_async_t wake;
     pthread_t thread;
@@ -76,17 +77,22 @@ static struct response_position point_now(struct fake_cluster *cluster)
     return (struct response_position){cluster->epoch, cluster->revision, 1700000000000};
 }
 
-static void send_buf(struct grpc_call *call, struct buf *bytes)
+void fake_node_send(struct grpc_call *call, struct slice message)
 {
-    struct blob *blob = blob_new(buf_slice(bytes));
+    struct blob *blob = blob_new(message);
     (void)grpc_call_send(call, blob);
     blob_unref(blob);
+}
+
+static void send_buf(struct grpc_call *call, struct buf *bytes)
+{
+    fake_node_send(call, buf_slice(bytes));
     buf_clear(bytes);
 }
 
 /* --- Unary calls -------------------------------------------------------------------------------------------------- */
 
-static struct fake_node *node_of(struct grpc_call *call)
+struct fake_node *fake_node_of(struct grpc_call *call)
 {
     struct connection *connection = grpc_connection_owner(grpc_call_connection(call));
     return connection->node;
@@ -103,7 +109,7 @@ static void hang_up(struct grpc_call *call)
 /* Applies the node's fault mode. Returns true if that has handled the call. */
 static bool apply_fault(struct grpc_call *call)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     const int mode = atomic_load(&node->mode);
     atomic_fetch_add(&node->calls, call != node->held);
     switch (mode) {
@@ -141,7 +147,7 @@ static bool write_once(struct fake_cluster *cluster, const char *request_id)
 
 static void respond_to_revocation(struct grpc_call *call, const lapse_v1_EndRequest *request)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     struct buf answer;
     struct grant grant;
     pthread_mutex_lock(&node->cluster->lock);
@@ -164,7 +170,7 @@ static void respond_to_revocation(struct grpc_call *call, const lapse_v1_EndRequ
 
 static void on_revoke(struct grpc_call *call, struct slice message)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     static __thread lapse_v1_EndRequest request;
     const bool holds = atomic_load(&node->mode) == FAKE_HOLDS;
     if (apply_fault(call))
@@ -180,7 +186,7 @@ static void on_revoke(struct grpc_call *call, struct slice message)
 
 static void on_get(struct grpc_call *call, struct slice message)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     struct buf answer;
     struct grant grant;
     (void)message;
@@ -197,7 +203,7 @@ static void on_get(struct grpc_call *call, struct slice message)
 /* Returns the request's parameters as a grant, using the same conversions as a real node. */
 static void on_request(struct grpc_call *call, struct slice message)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     static __thread lapse_v1_RequestRequest request;
     struct command command;
     struct lapse_error error;
@@ -220,7 +226,7 @@ static void on_request(struct grpc_call *call, struct slice message)
 
 static void on_transfer(struct grpc_call *call, struct slice message)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     static const uint8_t leader_two[] = {0x08, 0x02};
     (void)message;
     if (apply_fault(call))
@@ -237,7 +243,7 @@ static void on_transfer(struct grpc_call *call, struct slice message)
 /* Serves an empty first response, then three chunks of FAKE_PIECE bytes. */
 static void on_backup(struct grpc_call *call, struct slice message)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     lapse_v1_BackupRequest request;
     struct buf bytes;
     CHECK(lapse_is_ok(proto_decode(lapse_v1_BackupRequest_fields, message, &request, NULL)));
@@ -342,7 +348,7 @@ static void begin_watch(struct fake_node *node, struct grpc_call *call, const la
 
 static void on_watch(struct grpc_call *call, struct slice message)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     static __thread lapse_v1_WatchRequest request;
     if (apply_fault(call))
         return;
@@ -354,7 +360,7 @@ static void on_watch(struct grpc_call *call, struct slice message)
 
 static void on_watch_close(struct grpc_call *call)
 {
-    struct fake_node *node = node_of(call);
+    struct fake_node *node = fake_node_of(call);
     struct watch *watch = grpc_call_data(call);
     if (watch == NULL)
         return;
@@ -365,18 +371,16 @@ static void on_watch_close(struct grpc_call *call)
 
 static void on_health(struct grpc_call *call, struct slice message)
 {
-    int mode = atomic_load(&node_of(call)->mode);
-    struct blob *status = blob_new(slice_str(mode == FAKE_UNAVAILABLE ? "\x08\x02" : "\x08\x01"));
+    int mode = atomic_load(&fake_node_of(call)->mode);
     (void)message;
-    (void)grpc_call_send(call, status);
-    blob_unref(status);
+    fake_node_send(call, slice_str(mode == FAKE_UNAVAILABLE ? "\x08\x02" : "\x08\x01"));
     if (mode == FAKE_FULL)
         grpc_connection_shutdown(grpc_call_connection(call), 0);
 }
 
 static void on_list_members(struct grpc_call *call, struct slice message)
 {
-    const struct fake_cluster *cluster = node_of(call)->cluster;
+    const struct fake_cluster *cluster = fake_node_of(call)->cluster;
     lapse_v1_Membership membership = {.cluster = "test", .epoch = 1, .index = 1};
     struct buf bytes;
     (void)message;
@@ -394,23 +398,23 @@ static void on_list_members(struct grpc_call *call, struct slice message)
 static void on_standby(struct grpc_call *call, struct slice message)
 {
     (void)message;
-    grpc_call_set_data(call, node_of(call));
-    atomic_fetch_add(&node_of(call)->open_standbys, 1);
+    grpc_call_set_data(call, fake_node_of(call));
+    atomic_fetch_add(&fake_node_of(call)->open_standbys, 1);
 }
 
 static void on_standby_close(struct grpc_call *call)
 {
     if (grpc_call_data(call) != NULL)
-        atomic_fetch_sub(&node_of(call)->open_standbys, 1);
+        atomic_fetch_sub(&fake_node_of(call)->open_standbys, 1);
 }
 
 static void on_call_close(struct grpc_call *call)
 {
-    if (node_of(call)->held == call)
-        node_of(call)->held = NULL;
+    if (fake_node_of(call)->held == call)
+        fake_node_of(call)->held = NULL;
 }
 
-static const struct grpc_method methods[] = {
+static const struct grpc_method api_methods[] = {
     {.path = "/lapse.v1.Grants/Revoke", .on_message = on_revoke, .on_close = on_call_close},
     {.path = "/lapse.v1.Grants/Cancel", .on_message = on_revoke, .on_close = on_call_close},
     {.path = "/lapse.v1.Grants/Get", .on_message = on_get, .on_close = on_call_close},
@@ -419,8 +423,28 @@ static const struct grpc_method methods[] = {
     {.path = "/lapse.v1.Locks/Unlock", .on_message = on_transfer, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/ListMembers", .on_message = on_list_members, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/Backup", .on_message = on_backup, .on_close = on_call_close},
-    {.path = "/lapse.v1.Cluster/Standby", .on_message = on_standby, .on_close = on_standby_close},
     {.path = "/lapse.v1.Grants/Watch", .on_message = on_watch, .on_close = on_watch_close},
+};
+
+static void on_api_wake(struct fake_node *node)
+{
+    struct watch *watch;
+    if (node->stopping)
+        return;
+    if (atomic_load(&node->is_releasing)) {
+        if (node->held != NULL && !apply_fault(node->held))
+            respond_to_revocation(node->held, &node->held_request);
+        node->held = NULL;
+        atomic_store(&node->is_releasing, false);
+    }
+    pthread_mutex_lock(&node->cluster->lock);
+    for (watch = TAILQ_FIRST(&node->watches); watch != NULL; watch = TAILQ_NEXT(watch, entry))
+        push_events(node, watch);
+    pthread_mutex_unlock(&node->cluster->lock);
+}
+
+static const struct grpc_method common_methods[] = {
+    {.path = "/lapse.v1.Cluster/Standby", .on_message = on_standby, .on_close = on_standby_close},
     {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health, .on_close = on_call_close},
 };
 
@@ -463,8 +487,9 @@ static bool on_accept(void *arg, struct stream *stream, const char *address)
     connection->node = node;
     atomic_fetch_add(&node->accepted, 1);
     TAILQ_INSERT_TAIL(&node->connections, connection, entry);
-    connection->grpc = grpc_serve(&node->loop, stream, methods, ARRAY_LEN(methods), &(struct grpc_server_limits){0},
-                                  &server_handler, connection);
+    const struct fake_service *service = &node->cluster->service;
+    connection->grpc = grpc_serve(&node->loop, stream, node->methods, ARRAY_LEN(common_methods) + service->n_methods,
+                                  &service->limits, &server_handler, connection);
     return true;
 }
 
@@ -474,40 +499,30 @@ static void on_listener_closed(void *arg)
     uv_close((uv_handle_t *)&node->wake, NULL);
 }
 
-static void stop_now(struct fake_node *node)
+void fake_node_drop_connections(struct fake_node *node)
 {
     struct lapse_error why = {LAPSE_UNAVAILABLE, "killed"};
     struct connection *connection;
-    node->stopping = true;
     for (connection = TAILQ_FIRST(&node->connections); connection != NULL; connection = TAILQ_NEXT(connection, entry)) {
         struct stream *stream = grpc_connection_stream(connection->grpc);
         if (stream != NULL)
             stream_close(stream, &why);
     }
-    tls_listener_close(node->listener, on_listener_closed, node);
 }
 
 static void on_wake(uv_async_t *async)
 {
     struct fake_node *node = async->data;
-    struct watch *watch;
     while (atomic_load(&node->mode) == FAKE_FROZEN && !atomic_load(&node->stop))
         uv_sleep(1);
-    if (atomic_load(&node->stop)) {
-        if (!node->stopping)
-            stop_now(node);
+    if (node->stopping)
         return;
+    node->stopping = atomic_load(&node->stop);
+    node->cluster->service.on_wake(node);
+    if (node->stopping) {
+        fake_node_drop_connections(node);
+        tls_listener_close(node->listener, on_listener_closed, node);
     }
-    if (atomic_load(&node->is_releasing)) {
-        if (node->held != NULL && !apply_fault(node->held))
-            respond_to_revocation(node->held, &node->held_request);
-        node->held = NULL;
-        atomic_store(&node->is_releasing, false);
-    }
-    pthread_mutex_lock(&node->cluster->lock);
-    for (watch = TAILQ_FIRST(&node->watches); watch != NULL; watch = TAILQ_NEXT(watch, entry))
-        push_events(node, watch);
-    pthread_mutex_unlock(&node->cluster->lock);
 }
 
 static void *node_main(void *arg)
@@ -520,16 +535,20 @@ static void *node_main(void *arg)
 static struct fake_node *start_node(struct fake_cluster *cluster, uint16_t port, const char *certificate)
 {
     struct fake_node *node = mem_calloc(1, sizeof *node);
-    struct tls_files files = fixture_files(cluster->pki, certificate);
+    const struct fake_service *service = &cluster->service;
     struct lapse_error error = {0};
     struct tls_options options = {.alpn = "h2"};
     node->cluster = cluster;
+    CHECK(ARRAY_LEN(common_methods) + service->n_methods <= ARRAY_LEN(node->methods));
+    memcpy(node->methods, common_methods, sizeof common_methods);
+    memcpy(node->methods + ARRAY_LEN(common_methods), service->methods, service->n_methods * sizeof *node->methods);
+    node->state = service->create_state != NULL ? service->create_state(service->arg, node) : NULL;
     TAILQ_INIT(&node->connections);
     TAILQ_INIT(&node->watches);
     CHECK(uv_loop_init(&node->loop) == 0);
     CHECK(uv_async_init(&node->loop, &node->wake, on_wake) == 0);
     node->wake.data = node;
-    expect(lapse_is_ok(tls_identity_load(&files, &node->identity, &error)), "%s", error.message);
+    node->identity = fixture_identity(cluster->pki, certificate);
     node->port = port != 0 ? port : reserve_port();
     expect(lapse_is_ok(tls_listen(&node->loop, "127.0.0.1", node->port, TLS_PORT_ALONE, node->identity, &options,
                                   on_accept, node, &node->listener, &error)),
@@ -562,11 +581,22 @@ void fake_node_stop(struct fake_node *node)
             cluster->nodes[i] = cluster->nodes[--cluster->n_nodes];
     pthread_mutex_unlock(&cluster->lock);
     atomic_store(&node->stop, true);
-    CHECK(uv_async_send(&node->wake) == 0);
+    fake_node_wake(node);
     CHECK(pthread_join(node->thread, NULL) == 0);
     CHECK(uv_loop_close(&node->loop) == 0);
     tls_identity_unref(node->identity);
+    free(node->state);
     free(node);
+}
+
+void fake_node_wake(struct fake_node *node)
+{
+    CHECK(uv_async_send(&node->wake) == 0);
+}
+
+void *fake_node_state(const struct fake_node *node)
+{
+    return node->state;
 }
 
 uint16_t fake_node_port(const struct fake_node *node)
@@ -583,7 +613,7 @@ void fake_node_release(struct fake_node *node, enum fake_mode mode)
 {
     fake_node_set_mode(node, mode);
     atomic_store(&node->is_releasing, true);
-    CHECK(uv_async_send(&node->wake) == 0);
+    fake_node_wake(node);
     while (atomic_load(&node->is_releasing))
         uv_sleep(1);
 }
@@ -619,6 +649,7 @@ struct fake_cluster *fake_cluster_new(void)
 {
     struct fake_cluster *cluster = mem_calloc(1, sizeof *cluster);
     CHECK(pthread_mutex_init(&cluster->lock, NULL) == 0);
+    cluster->service = (struct fake_service){api_methods, ARRAY_LEN(api_methods), .on_wake = on_api_wake};
     cluster->epoch = 1;
     cluster->snapshot_grants = 10;
     cluster->pki = fixture_ca("test.lapse");
@@ -636,17 +667,12 @@ void fake_cluster_free(struct fake_cluster *cluster)
     free(cluster);
 }
 
-static void wake_all(struct fake_cluster *cluster)
-{
-    for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        CHECK(uv_async_send(&cluster->nodes[i]->wake) == 0);
-}
-
 void fake_cluster_publish(struct fake_cluster *cluster, uint32_t n)
 {
     pthread_mutex_lock(&cluster->lock);
     cluster->revision += n;
-    wake_all(cluster);
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        fake_node_wake(cluster->nodes[i]);
     pthread_mutex_unlock(&cluster->lock);
 }
 

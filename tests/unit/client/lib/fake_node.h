@@ -1,6 +1,6 @@
-/* Fake nodes for the client's tests. Each is a real TLS and gRPC server on 127.0.0.1 with its own thread. They share
- * one history instead of a Raft log and inject faults on demand. Grants are canned, because only the client is under
- * test. */
+/* Fake nodes for the tests of liblapse and the guard. Each is a gRPC server on 127.0.0.1 with its own thread. They
+ * share one history instead of a Raft log and inject faults on demand. Grants are canned, because only the client is
+ * under test. Only one thread at a time may start and stop nodes. */
 #ifndef LAPSE_TESTS_UNIT_CLIENT_LIB_FAKE_NODE_H
 #define LAPSE_TESTS_UNIT_CLIENT_LIB_FAKE_NODE_H
 
@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define FAKE_EVENTS_MAX 4096
 #include "net/grpc/grpc_detail.h"
+#include "net/grpc/grpc_server.h"
 
 #define FAKE_REQUESTS_MAX 4096
 #define FAKE_PIECE 5u /* Size of a backup chunk, in bytes. */
@@ -38,8 +38,23 @@ struct fake_failure {
     const struct grpc_detail *detail; /* May be NULL. */
 };
 
+struct fake_node;
+
+/* The methods that a cluster's nodes serve, in addition to the health service and Cluster.Standby. */
+struct fake_service {
+    const struct grpc_method *methods;
+    size_t n_methods;
+    struct grpc_server_limits limits;
+    /* Returns the service's state for a node that is starting, or is NULL. The node releases the state with free(). */
+    void *(*create_state)(void *arg, struct fake_node *node);
+    /* Runs in the node's thread after fake_node_wake, and before the node stops. */
+    void (*on_wake)(struct fake_node *node);
+    void *arg;
+};
+
 /* State shared by all nodes. */
 struct fake_cluster {
+    struct fake_service service; /* By default, the API for clients. Replace it before the first node starts. */
     pthread_mutex_t lock;
     char *pki; /* Directory with ca.pem, node.pem, dev1.pem and their keys. */
     uint64_t epoch;
@@ -64,7 +79,6 @@ void fake_cluster_publish(struct fake_cluster *cluster, uint32_t n);
  * grants. */
 void fake_cluster_set(struct fake_cluster *cluster, uint64_t epoch, uint64_t revision, uint64_t ring, uint32_t grants);
 
-struct fake_node;
 /* Starts a node. Port 0 selects any free port. */
 struct fake_node *fake_node_start(struct fake_cluster *cluster, uint16_t port);
 /* Starts a node with the ID 2. All other nodes have the ID 1. */
@@ -80,6 +94,13 @@ uint32_t fake_node_connections(struct fake_node *node); /* Connections accepted 
 uint32_t fake_node_handshakes(struct fake_node *node);  /* TLS handshakes completed so far. */
 uint32_t fake_node_watches(struct fake_node *node);     /* Watches that are open now. */
 uint32_t fake_node_standbys(struct fake_node *node);    /* Open calls of Cluster.Standby. */
+
+/* Functions for a service. */
+struct fake_node *fake_node_of(struct grpc_call *call);
+void *fake_node_state(const struct fake_node *node);
+void fake_node_wake(struct fake_node *node);             /* Any thread may call it. */
+void fake_node_drop_connections(struct fake_node *node); /* Only the node's thread may call it. */
+void fake_node_send(struct grpc_call *call, struct slice message);
 
 /* Returns the endpoints as "127.0.0.1:A,127.0.0.1:B". */
 const char *fake_endpoints(struct fake_cluster *cluster);

@@ -35,8 +35,8 @@ struct seen {
 
 struct fixture {
     struct fake_edge *edge;
-    struct fake_edge_node *node;
-    struct fake_edge_node *standby; /* Set by open_guard_with_standby. */
+    struct fake_node *node;
+    struct fake_node *standby; /* Set by open_guard_with_standby. */
     struct lapse_guard *guard;
     struct lapse_guard_options options;
     const char *scope[1];
@@ -176,16 +176,16 @@ static inline void prepare(struct fixture *f)
     memset(f, 0, sizeof *f);
     pthread_mutex_init(&f->seen.lock, NULL);
     f->edge = fake_edge_new();
-    f->node = fake_edge_start(f->edge, 0);
+    f->node = fake_node_start(f->edge->cluster, 0);
     fake_edge_put(f->edge, &(struct fake_grant){.number = 1, .state = GRANT_ACTIVE});
     f->scope[0] = "db/*";
-    struct tls_files files = fixture_files(f->edge->pki, "edge");
+    struct tls_files files = fixture_files(f->edge->cluster->pki, "edge");
     /* Save the membership in advance. The client could not confirm it with a second node, because all fake nodes have
      * the certificate of node 1. */
-    (void)snprintf(f->membership_file, sizeof f->membership_file, "%s/members", f->edge->pki);
+    (void)snprintf(f->membership_file, sizeof f->membership_file, "%s/members", f->edge->cluster->pki);
     membership_save(f->membership_file, &(struct membership){.cluster = "test", .nodes = {{.id = 1}}, .n_nodes = 1});
     f->options = (struct lapse_guard_options){
-        .client = {.endpoints = fake_edge_endpoints(f->edge),
+        .client = {.endpoints = fake_endpoints(f->edge->cluster),
                    .certificate = files.certificate,
                    .key = files.key,
                    .ca_file = files.ca_file,
@@ -222,17 +222,17 @@ static inline void begin(struct fixture *f)
  * long lease keeps the guard from moving by itself. */
 static inline void open_guard_with_standby(struct fixture *f)
 {
-    struct fake_edge_node *const nodes[] = {f->node, fake_edge_start_second(f->edge)};
+    struct fake_node *const nodes[] = {f->node, fake_node_start_second(f->edge->cluster)};
     membership_save(f->membership_file,
                     &(struct membership){.cluster = "test", .nodes = {{.id = 1}, {.id = 2}}, .n_nodes = 2});
-    f->options.client.endpoints = fake_edge_endpoints(f->edge);
+    f->options.client.endpoints = fake_endpoints(f->edge->cluster);
     f->options.lease_ms = 60000;
     SET(f->edge, ttl_ms, 60000);
     SET(f->edge, standby_window_ms, 1);
     open_guard(f);
     ready(f);
-    WAIT_UNTIL(fake_edge_standbys(nodes[0]) + fake_edge_standbys(nodes[1]) == 1);
-    f->standby = nodes[fake_edge_standbys(nodes[1])];
+    WAIT_UNTIL(fake_node_standbys(nodes[0]) + fake_node_standbys(nodes[1]) == 1);
+    f->standby = nodes[fake_node_standbys(nodes[1])];
     f->node = nodes[f->standby == nodes[0]];
 }
 

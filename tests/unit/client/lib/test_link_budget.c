@@ -13,12 +13,12 @@ enum { BURST = 7, ATTEMPTS = 10, BACKOFF_MS = 250, LONG_MS = 60000 };
 static int replace_node(struct fixture *f, uint32_t ttl_ms)
 {
     const struct sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = htons(fake_edge_port(f->node)), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+        .sin_family = AF_INET, .sin_port = htons(fake_node_port(f->node)), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     const int listener = socket(AF_INET, SOCK_STREAM, 0);
     SET(f->edge, ttl_ms, ttl_ms);
     open_guard(f);
     ready(f);
-    fake_edge_stop(f->node);
+    fake_node_stop(f->node);
     expect_eq(setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
     expect(bind(listener, (const struct sockaddr *)&address, sizeof address) == 0 && listen(listener, ATTEMPTS) == 0);
     return listener;
@@ -38,13 +38,13 @@ static void expect_free_attempts(uint32_t backoff_min_ms, uint32_t lease_ms)
     f.options.client.backoff_min_ms = backoff_min_ms;
     f.options.client.backoff_max_ms = 2 * LONG_MS;
     f.options.client.connect_timeout_ms = LONG_MS;
-    const uint16_t port = fake_edge_port(f.node);
+    const uint16_t port = fake_node_port(f.node);
     const int listener = replace_node(&f, LONG_MS);
     for (int i = 0; i < BURST; i++)
         expect_eq(close(accept_attempt(listener)), 0);
     const int last = accept_attempt(listener);
     expect_eq(close(listener), 0);
-    f.node = fake_edge_start(f.edge, port);
+    f.node = fake_node_start(f.edge->cluster, port);
     expect_eq(close(last), 0);
     WAIT_UNTIL(fake_edge_streams(f.node) == 1);
     expect(permits(&f));
@@ -107,7 +107,7 @@ static int select_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
 
 static void complete_handshake(const struct fixture *f, int fd)
 {
-    const struct tls_files files = fixture_files(f->edge->pki, "node");
+    const struct tls_files files = fixture_files(f->edge->cluster->pki, "node");
     SSL_CTX *context = SSL_CTX_new(TLS_server_method());
     expect(SSL_CTX_use_certificate_chain_file(context, files.certificate) == 1 &&
            SSL_CTX_use_PrivateKey_file(context, files.key, SSL_FILETYPE_PEM) == 1);

@@ -346,23 +346,23 @@ Test(link_near, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_a
 }
 
 /* Connects a guard to a far node that renews leases for `ttl_ms`, then starts and returns a near node. */
-static struct fake_edge_node *begin_far(struct fixture *f, int64_t far_us, uint32_t ttl_ms, bool mute)
+static struct fake_node *begin_far(struct fixture *f, int64_t far_us, uint32_t ttl_ms, bool mute)
 {
     prepare(f);
-    struct fake_edge_node *near = fake_edge_start(f->edge, 0);
-    uint16_t port = fake_edge_port(near);
-    f->options.client.endpoints = fake_edge_endpoints(f->edge);
+    struct fake_node *near = fake_node_start(f->edge->cluster, 0);
+    uint16_t port = fake_node_port(near);
+    f->options.client.endpoints = fake_endpoints(f->edge->cluster);
     f->options.lease_ms = LIMIT_LEASE_MS_MIN; /* Makes the guard search for a nearer node soon. */
     SET(f->edge, ttl_ms, ttl_ms);
     SET(f->edge, lease_ms, 12000); /* The guard waits 8 s for a node that does not renew its lease. */
-    trips_us[fake_edge_port(f->node)] = far_us;
+    trips_us[fake_node_port(f->node)] = far_us;
     trips_us[port] = 0;
-    fake_edge_stop(near);
+    fake_node_stop(near);
     open_guard(f);
     ready(f);
     WAIT_FOR(&f->seen, f->seen.state == LAPSE_GUARD_DECIDING);
     SET(&f->seen, n_states, 0);
-    near = fake_edge_start(f->edge, port);
+    near = fake_node_start(f->edge->cluster, port);
     fake_edge_mute(near, mute);
     trips_us[port] = NEAR_US;
     return near;
@@ -371,7 +371,7 @@ static struct fake_edge_node *begin_far(struct fixture *f, int64_t far_us, uint3
 Test(link_near, a_guard_returns_to_the_near_node_and_keeps_deciding)
 {
     struct fixture f;
-    struct fake_edge_node *near = begin_far(&f, FAR_US, 12000, false);
+    struct fake_node *near = begin_far(&f, FAR_US, 12000, false);
     WAIT_UNTIL(fake_edge_streams(near) == 1 && fake_edge_streams(f.node) == 0);
     expect(permits(&f));
     wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED}));
@@ -384,7 +384,7 @@ Test(link_near, a_guard_returns_to_the_near_node_and_keeps_deciding)
 Test(link_near, a_guard_leaves_and_avoids_a_near_node_that_does_not_renew_before_its_lease_expires)
 {
     struct fixture f;
-    struct fake_edge_node *near = begin_far(&f, FAR_US, 8000, true);
+    struct fake_node *near = begin_far(&f, FAR_US, 8000, true);
     WAIT_UNTIL(fake_edge_streams(near) == 1);
     WAIT_UNTIL(fake_edge_streams(near) == 0 && fake_edge_streams(f.node) == 1);
     for (int i = 0; i < 110; i++, usleep(100000))
@@ -396,7 +396,7 @@ Test(link_near, a_guard_leaves_and_avoids_a_near_node_that_does_not_renew_before
 Test(link_near, a_guard_stays_if_its_lease_is_too_short_for_a_move)
 {
     struct fixture f;
-    struct fake_edge_node *near = begin_far(&f, 2000000, 10000, false);
+    struct fake_node *near = begin_far(&f, 2000000, 10000, false);
     for (int i = 0; i < 60; i++, usleep(100000))
         expect_eq(fake_edge_streams(near), 0);
     end(&f);
@@ -406,16 +406,16 @@ Test(link_near, a_guard_leaves_a_near_node_that_keeps_reporting_overload)
 {
     struct fixture f;
     prepare(&f);
-    struct fake_edge_node *far = fake_edge_start(f.edge, 0);
-    uint16_t port = fake_edge_port(far);
-    f.options.client.endpoints = fake_edge_endpoints(f.edge);
-    trips_us[fake_edge_port(f.node)] = NEAR_US;
+    struct fake_node *far = fake_node_start(f.edge->cluster, 0);
+    uint16_t port = fake_node_port(far);
+    f.options.client.endpoints = fake_endpoints(f.edge->cluster);
+    trips_us[fake_node_port(f.node)] = NEAR_US;
     trips_us[port] = FAR_US;
-    fake_edge_stop(far);
+    fake_node_stop(far);
     SET(f.edge, refuses, LAPSE_RESOURCE_EXHAUSTED);
     open_guard(&f);
     WAIT_UNTIL(strstr(status_of(&f).message, "not this one") != NULL);
-    (void)fake_edge_start(f.edge, port);
+    (void)fake_node_start(f.edge->cluster, port);
     WAIT_UNTIL(atoi(strchr(status_of(&f).endpoint, ':') + 1) == port);
     end(&f);
 }
@@ -424,19 +424,19 @@ Test(link_near, a_guard_skips_two_near_nodes_that_admit_it_but_do_not_renew)
 {
     struct fixture f;
     prepare(&f);
-    uint16_t port = fake_edge_port(f.node);
+    uint16_t port = fake_node_port(f.node);
     trips_us[port] = FAR_US;
     for (int i = 0; i < 2; i++) {
-        struct fake_edge_node *near = fake_edge_start(f.edge, 0);
+        struct fake_node *near = fake_node_start(f.edge->cluster, 0);
         fake_edge_mute(near, true);
-        trips_us[fake_edge_port(near)] = NEAR_US;
+        trips_us[fake_node_port(near)] = NEAR_US;
     }
-    f.options.client.endpoints = fake_edge_endpoints(f.edge);
+    f.options.client.endpoints = fake_endpoints(f.edge->cluster);
     f.options.lease_ms = LIMIT_LEASE_MS_MIN;
-    fake_edge_stop(f.node); /* Stop the node at first, so that the guard cannot connect to it before the near nodes. */
+    fake_node_stop(f.node); /* Stop the node at first, so that the guard cannot connect to it before the near nodes. */
     open_guard(&f);
     WAIT_UNTIL(status_of(&f).reconnects >= 1);
-    f.node = fake_edge_start(f.edge, port);
+    f.node = fake_node_start(f.edge->cluster, port);
     WAIT_FOR(&f.seen, f.seen.state == LAPSE_GUARD_DECIDING);
     end(&f);
 }

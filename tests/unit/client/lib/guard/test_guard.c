@@ -187,7 +187,7 @@ Test(guard, G3_a_deadline_is_enforced_without_a_network)
     struct fake_grant grant = {.number = 2, .state = GRANT_ACTIVE, .resource = "db/prod/short"};
     grant.deadline_ms = fake_edge_time_ms(f.edge) + 700;
     wait_revision(&f, fake_edge_put(f.edge, &grant));
-    fake_edge_stop(f.node);
+    fake_node_stop(f.node);
     do {
         int64_t time_ms = fake_edge_time_ms(f.edge);
         bool permit = lapse_guard_check(f.guard, &query, &decision);
@@ -241,14 +241,14 @@ Test(guard, decides_while_its_lease_lasts_and_resumes_at_its_position)
 {
     struct fixture f;
     begin(&f);
-    uint16_t port = fake_edge_port(f.node);
+    uint16_t port = fake_node_port(f.node);
     wait_revision(&f,
                   fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .action = "write"}));
-    fake_edge_stop(f.node);
+    fake_node_stop(f.node);
     expect(permits(&f) || strcmp(verdict(&f), "STALE") == 0);
     WAIT_UNTIL(strcmp(verdict(&f), "STALE") == 0);
     WAIT_FOR(&f.seen, f.seen.state == LAPSE_GUARD_STALE);
-    f.node = fake_edge_start(f.edge, port);
+    f.node = fake_node_start(f.edge->cluster, port);
     ready(&f);
     expect(permits(&f));
     struct fake_messages *messages = &f.edge->messages;
@@ -381,13 +381,13 @@ Test(guard, leaves_a_node_that_does_not_renew_the_lease)
 {
     struct fixture f;
     prepare(&f);
-    struct fake_edge_node *other = fake_edge_start(f.edge, 0);
-    f.options.client.endpoints = fake_edge_endpoints(f.edge);
+    struct fake_node *other = fake_node_start(f.edge->cluster, 0);
+    f.options.client.endpoints = fake_endpoints(f.edge->cluster);
     f.options.lease_ms = 1500;
     open_guard(&f);
     ready(&f);
-    struct fake_edge_node *used = fake_edge_streams(f.node) > 0 ? f.node : other;
-    struct fake_edge_node *unused = used == other ? f.node : other;
+    struct fake_node *used = fake_edge_streams(f.node) > 0 ? f.node : other;
+    struct fake_node *unused = used == other ? f.node : other;
     fake_edge_mute(used, true);
     WAIT_UNTIL(fake_edge_streams(unused) > 0);
     expect(permits(&f) || strcmp(verdict(&f), "STALE") == 0);
@@ -432,7 +432,7 @@ Test(guard, reconnects_without_a_delay_on_its_standby_connection)
     SET(f.edge, reconnect_window_ms, 400);
     open_guard_with_standby(&f);
     const int64_t not_before_ms = f.guard->loop->failover.pending.not_before_ms;
-    fake_edge_stop(f.node);
+    fake_node_stop(f.node);
     WAIT_UNTIL(fake_edge_streams(f.standby) == 1);
     expect_eq(f.guard->loop->failover.pending.not_before_ms, not_before_ms, "the guard has scheduled no delay");
     end(&f);
@@ -465,12 +465,12 @@ Test(guard, delays_its_handshake_unless_a_reload_is_requested)
 {
     struct fixture f;
     start_on_overloaded_node(&f, 40000);
-    uint16_t port = fake_edge_port(f.node);
-    fake_edge_stop(f.node);
+    uint16_t port = fake_node_port(f.node);
+    fake_node_stop(f.node);
     WAIT_UNTIL(status_of(&f).reconnects == 1);
     usleep(100000);
     expect_null(strstr(status_of(&f).message, "cannot connect"));
-    f.node = fake_edge_start(f.edge, port);
+    f.node = fake_node_start(f.edge->cluster, port);
     int64_t told_ms = clock_boot_ms();
     expect(lapse_is_ok(lapse_guard_reload(f.guard, NULL)));
     expect_lt(registered_ms(&f, 2) - told_ms, 20000);
@@ -564,7 +564,7 @@ Test(guard, a_starting_guard_registers_elsewhere_before_its_handshake_at_a_froze
     for (bool has_chosen_frozen = false; !has_chosen_frozen; end(&f)) {
         prepare(&f);
         (void)snprintf(endpoints, sizeof endpoints, "127.0.0.1:%u,%s", ntohs(address.sin_port),
-                       fake_edge_endpoints(f.edge));
+                       fake_endpoints(f.edge->cluster));
         f.options.client.endpoints = endpoints;
         f.options.lease_ms = 60000;
         fake_edge_mute(f.node, true); /* A lease renewal would close the other connections. */
@@ -584,7 +584,7 @@ Test(guard, the_time_before_its_start_does_not_count_as_a_delay_of_its_thread)
 {
     struct fixture f;
     prepare(&f);
-    fake_edge_stop(f.node); /* A stream would restart the wait. */
+    fake_node_stop(f.node); /* A stream would restart the wait. */
     const int64_t opened_ms = clock_boot_ms();
     open_guard(&f);
     WAIT_UNTIL(strstr(status_of(&f).message, "127.0.0.1") != NULL);
@@ -599,13 +599,13 @@ Test(guard, a_starting_guard_that_gets_events_but_no_lease_tries_another_node)
     prepare(&f);
     f.options.lease_ms = 1000;
     fake_edge_mute(f.node, true);
-    struct fake_edge_node *other = fake_edge_start(f.edge, 0);
-    const uint16_t port = fake_edge_port(other);
-    f.options.client.endpoints = fake_edge_endpoints(f.edge);
-    fake_edge_stop(other);
+    struct fake_node *other = fake_node_start(f.edge->cluster, 0);
+    const uint16_t port = fake_node_port(other);
+    f.options.client.endpoints = fake_endpoints(f.edge->cluster);
+    fake_node_stop(other);
     open_guard(&f);
     WAIT_UNTIL(fake_edge_streams(f.node) > 0);
-    (void)fake_edge_start(f.edge, port);
+    (void)fake_node_start(f.edge->cluster, port);
     for (int i = 0; !permits(&f); i++, usleep(20000)) {
         expect_lt(i, 3000, "the guard has stayed at its node");
         fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .action = "write"});
@@ -617,15 +617,15 @@ Test(guard, tries_another_node_if_its_stream_is_overdue_after_a_goaway)
 {
     struct fixture f;
     prepare(&f);
-    struct fake_edge_node *other = fake_edge_start(f.edge, 0);
-    const uint16_t port = fake_edge_port(other);
-    f.options.client.endpoints = fake_edge_endpoints(f.edge);
-    fake_edge_stop(other);
+    struct fake_node *other = fake_node_start(f.edge->cluster, 0);
+    const uint16_t port = fake_node_port(other);
+    f.options.client.endpoints = fake_endpoints(f.edge->cluster);
+    fake_node_stop(other);
     open_guard(&f);
     ready(&f);
     fake_edge_goaway(f.node);
     fake_edge_mute(f.node, true);
-    other = fake_edge_start(f.edge, port);
+    other = fake_node_start(f.edge->cluster, port);
     WAIT_UNTIL(fake_edge_streams(other) > 0 && fake_edge_streams(f.node) == 0 && permits(&f));
     end(&f);
 }
@@ -815,7 +815,7 @@ Test(guard, switches_to_a_renewed_certificate_and_keeps_deciding)
     begin(&f);
     expect_eq(unlink(f.options.client.certificate), 0);
     expect_eq(unlink(f.options.client.key), 0);
-    fixture_issue(f.edge->pki, "edge/eu-1", "edge");
+    fixture_issue(f.edge->cluster->pki, "edge/eu-1", "edge");
     expect(lapse_is_ok(lapse_guard_reload(f.guard, &error)), "%s", error.message);
     WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
     expect_arr_eq(f.edge->messages.registrations[0].instance, f.edge->messages.registrations[1].instance, 16);

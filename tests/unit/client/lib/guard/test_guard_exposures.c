@@ -972,7 +972,7 @@ Test(guard_exposures, closing_does_not_wait_if_there_is_nothing_to_report)
 {
     struct fixture f;
     begin_point(&f, 60000);
-    fake_edge_stop(f.node);
+    fake_node_stop(f.node);
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);
     open_guard(&f); /* This guard never reaches a node. */
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);

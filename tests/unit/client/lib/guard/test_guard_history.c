@@ -59,7 +59,7 @@ Test(guard_history, G5_a_signature_from_the_recovery_key_of_another_cluster_is_r
     struct fixture f;
     char other[512];
     begin(&f);
-    (void)snprintf(other, sizeof other, "%s/other", f.edge->pki);
+    (void)snprintf(other, sizeof other, "%s/other", f.edge->cluster->pki);
     expect(lapse_is_ok(recovery_key_make(other, NULL, NULL)));
     revoke_and_forget(&f, 2, "other/recovery.key");
     SET(f.edge, recovery_key[0], f.edge->recovery_key[0] ^ 1); /* The node also reports a different recovery key. */

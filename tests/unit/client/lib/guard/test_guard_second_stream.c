@@ -72,7 +72,7 @@ Test(guard_second_stream, continues_while_the_first_stream_moves_to_its_node)
     struct fixture f;
     begin_with_second_stream(&f);
     SET(f.edge, holds_registrations, true);
-    fake_edge_stop(f.node);
+    fake_node_stop(f.node);
     WAIT_UNTIL(fake_edge_streams(f.standby) == 1);
     fake_edge_event(f.edge, 1, START + 1, &revoked);
     WAIT_FOR(f.edge, f.edge->messages.second.enforced == START + 1);
@@ -84,7 +84,7 @@ Test(guard_second_stream, closes_when_the_first_stream_has_moved_to_its_node)
 {
     struct fixture f;
     begin_with_second_stream(&f);
-    fake_edge_stop(f.node);
+    fake_node_stop(f.node);
     WAIT_FOR(f.edge, f.edge->messages.second.n_open == 0);
     expect_eq(f.edge->messages.n_registrations, 2);
     end(&f);

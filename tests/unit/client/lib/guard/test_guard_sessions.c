@@ -102,7 +102,7 @@ Test(guard_sessions, sessions_end_at_the_deadline_without_a_network)
     grant.deadline_ms = fake_edge_time_ms(f.edge) + 1000;
     wait_revision(&f, fake_edge_put(f.edge, &grant));
     (void)enter_for(&f, "write");
-    fake_edge_stop(f.node);
+    fake_node_stop(f.node);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "EXPIRED");
     lapse_guard_session_close(f.seen.last, NULL);
@@ -132,12 +132,12 @@ Test(guard_sessions, an_offline_session_end_is_reported_later_with_its_time)
     begin(&f);
     struct lapse_guard_session *session = start_session(&f);
     WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
-    uint16_t port = fake_edge_port(f.node);
-    fake_edge_stop(f.node);
+    uint16_t port = fake_node_port(f.node);
+    fake_node_stop(f.node);
     lapse_guard_session_close(session, NULL);
     sleep(3);
     int64_t told_ms = fake_edge_time_ms(f.edge);
-    f.node = fake_edge_start(f.edge, port);
+    f.node = fake_node_start(f.edge->cluster, port);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     expect(f.edge->messages.ended_ms > 0 && f.edge->messages.ended_ms < told_ms - 1000);
     end(&f);
@@ -323,11 +323,11 @@ Test(guard_sessions, an_offline_call_is_reported_with_its_start_and_end)
 {
     struct fixture f;
     begin(&f);
-    uint16_t port = fake_edge_port(f.node);
-    fake_edge_stop(f.node);
+    uint16_t port = fake_node_port(f.node);
+    fake_node_stop(f.node);
     lapse_guard_session_close(start_session(&f),
                               &(struct lapse_guard_session_result){.tool_call_outcome = LAPSE_TOOL_CALL_COMPLETED});
-    f.node = fake_edge_start(f.edge, port);
+    f.node = fake_node_start(f.edge->cluster, port);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     expect_eq(f.edge->messages.n_began, 1);
     expect(f.edge->messages.started_ms > 0 && f.edge->messages.started_ms <= f.edge->messages.ended_ms);
@@ -418,7 +418,7 @@ Test(guard_sessions, stale_sessions_are_terminated_if_configured)
     open_guard(&f);
     ready(&f);
     (void)start_session(&f);
-    fake_edge_stop(f.node);
+    fake_node_stop(f.node);
     WAIT_FOR(&f.seen, f.seen.n_ends == 1);
     expect_str_eq(f.seen.reason, "STALE");
     lapse_guard_close(f.guard); /* Also frees the session that is still open. */
