@@ -7,6 +7,7 @@
 
 #include "net/tls/tls_internal.h"
 #include "tests/unit/net/tls_fixture.h"
+#include "tests/unit/wait.h"
 
 #define ALPN "lapse-test/1"
 
@@ -77,9 +78,5 @@ const char *write_deny_list(const char *word);
 
 /* Timeout after which a test that still waits for its condition fails, so that the other tests can run. */
 #define TEST_TIMEOUT_S 300
-
-#define RUN_UNTIL(condition)                                                                                           \
-    while (!(condition))                                                                                               \
-    (void)uv_run(&loop, UV_RUN_ONCE)
 
 #endif

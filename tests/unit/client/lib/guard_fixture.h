@@ -13,6 +13,7 @@
 #include "tests/unit/client/lib/fake_enforcement.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/wait.h"
 
 /* Values recorded by the callbacks. */
 struct seen {
@@ -149,26 +150,12 @@ static const struct lapse_guard_callbacks guard_callbacks = {.on_state = on_stat
                                                              .on_history = on_history,
                                                              .on_scan = on_scan};
 
-#define WAIT_FOR(where, condition)                                                                                     \
-    do {                                                                                                               \
-        bool met_;                                                                                                     \
-        do {                                                                                                           \
-            pthread_mutex_lock(&(where)->lock);                                                                        \
-            met_ = (condition);                                                                                        \
-            pthread_mutex_unlock(&(where)->lock);                                                                      \
-            if (!met_)                                                                                                 \
-                usleep(1000);                                                                                          \
-        } while (!met_);                                                                                               \
-    } while (0)
 #define SET(edge, member, value)                                                                                       \
     do {                                                                                                               \
         pthread_mutex_lock(&(edge)->lock);                                                                             \
         (edge)->member = (value);                                                                                      \
         pthread_mutex_unlock(&(edge)->lock);                                                                           \
     } while (0)
-#define WAIT_UNTIL(condition)                                                                                          \
-    while (!(condition))                                                                                               \
-    usleep(1000)
 
 /* Starts a cluster of one node in which grant 1 is active, and fills in the guard's options. */
 static inline void prepare(struct fixture *f)

@@ -3,7 +3,6 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/bytes.h"
 #include "client/lib/api.h"
@@ -17,6 +16,7 @@
 #include "tests/unit/client/lib/fake_node.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/wait.h"
 
 #define LONG_MS 60000 /* A timeout that is longer than any test runs, so that it never affects a result. */
 #define SHORT_BACKOFF_MS 50
@@ -42,12 +42,6 @@ static struct lapse_client *connect_on(struct client_thread *thread, struct fake
 static struct lapse_client *connect_to(struct fake_cluster *cluster, const char *endpoints)
 {
     return connect_on(NULL, cluster, endpoints, 10 * LONG_MS, SHORT_BACKOFF_MS);
-}
-
-static void wait_for(bool (*condition)(void *arg), void *arg)
-{
-    while (!condition(arg))
-        usleep(1000);
 }
 
 static const struct lapse_end_args revoke_args = {.grant_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", .reason = "left"};
@@ -182,25 +176,10 @@ static void skip_calls(struct client_task *task)
     atomic_store(&skipped->is_done, true);
 }
 
-static bool has_skipped(void *skipped)
-{
-    return atomic_load(&((struct skipped_calls *)skipped)->is_done);
-}
-
-static bool has_watch(void *node)
-{
-    return fake_node_watches(node) == 1;
-}
-
 static void count_event(void *n_events, uint64_t epoch, const struct lapse_watch_event *event)
 {
     (void)epoch, (void)event;
     atomic_fetch_add((atomic_uint *)n_events, 1);
-}
-
-static bool has_event(void *n_events)
-{
-    return atomic_load((atomic_uint *)n_events) > 0;
 }
 
 Test(client, a_connection_is_replaced_before_its_stream_ids_run_out)
@@ -214,20 +193,20 @@ Test(client, a_connection_is_replaced_before_its_stream_ids_run_out)
     expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){0},
                                          &(struct lapse_watch_callbacks){.on_event = count_event}, &n_events, &watch,
                                          &error)));
-    wait_for(has_watch, node);
+    WAIT_UNTIL(fake_node_watches(node) == 1);
 
     struct skipped_calls skipped[3];
     for (uint32_t round = 0; round < ARRAY_LEN(skipped); round++) {
         const uint32_t n_connections = fake_node_connections(node);
         skipped[round] = (struct skipped_calls){.task.run = skip_calls, .client = client, .n_left = round + 1};
         expect(client_post(client, &skipped[round].task));
-        wait_for(has_skipped, &skipped[round]);
+        WAIT_UNTIL(skipped[round].is_done);
         for (uint32_t i = 0; i < 5; i++)
             expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_OK, "%s", error.message);
         expect_gt(fake_node_connections(node), n_connections);
     }
     fake_cluster_publish(cluster, 1);
-    wait_for(has_event, &n_events);
+    WAIT_UNTIL(n_events > 0);
     lapse_watch_stop(watch);
     lapse_client_free(client);
     fake_cluster_free(cluster);
@@ -622,16 +601,6 @@ static void on_revoked(void *arg, const struct lapse_mutation *result, const str
     atomic_fetch_add(&outcome->calls, 1);
 }
 
-static bool is_done(void *arg)
-{
-    return atomic_load(&((struct outcome *)arg)->calls) > 0;
-}
-
-static bool has_call(void *arg)
-{
-    return fake_node_calls(arg) > 0;
-}
-
 #define MANY 1000
 
 static void make_many_calls(struct lapse_client *client, struct outcome *outcomes)
@@ -641,7 +610,7 @@ static void make_many_calls(struct lapse_client *client, struct outcome *outcome
         expect(lapse_is_ok(lapse_revoke_async(client, &revoke_args, LONG_MS, on_revoked, &outcomes[i], NULL, &error)),
                "%s", error.message);
     for (int i = 0; i < MANY; i++)
-        wait_for(is_done, &outcomes[i]);
+        WAIT_UNTIL(outcomes[i].calls > 0);
 }
 
 /* Runs twice, to detect a call slot that the first thousand calls did not release. */
@@ -699,10 +668,10 @@ Test(client, a_cancelled_call_calls_back_once_and_its_handle_stays_valid)
     struct lapse_error error;
     fake_node_set_mode(node, FAKE_SILENT);
     expect(lapse_is_ok(lapse_revoke_async(client, &revoke_args, LONG_MS, on_revoked, &outcome, &call, &error)));
-    wait_for(has_call, node);
+    WAIT_UNTIL(fake_node_calls(node) > 0);
     lapse_call_cancel(call);
     lapse_call_cancel(call);
-    wait_for(is_done, &outcome);
+    WAIT_UNTIL(outcome.calls > 0);
     lapse_call_cancel(call);
     lapse_client_free(client);
     lapse_call_cancel(call);
@@ -722,7 +691,7 @@ Test(client, a_call_that_waits_for_a_connection_can_be_cancelled)
     expect(lapse_is_ok(lapse_revoke_async(client, &revoke_args, LONG_MS, on_revoked, &outcome, &call, &error)));
     lapse_call_cancel(call);
     lapse_call_free(call);
-    wait_for(is_done, &outcome);
+    WAIT_UNTIL(outcome.calls > 0);
     expect_eq(atomic_load(&outcome.code), LAPSE_CANCELLED);
     lapse_client_free(client);
     fake_cluster_free(cluster);
@@ -745,7 +714,7 @@ Test(client, a_blocking_call_from_a_callback_is_refused)
     struct lapse_error error;
     expect(
         lapse_is_ok(lapse_revoke_async(client, &revoke_args, LONG_MS, call_blocking_inside, &outcome, NULL, &error)));
-    wait_for(is_done, &outcome);
+    WAIT_UNTIL(outcome.calls > 0);
     expect_eq(atomic_load(&outcome.code), LAPSE_FAILED_PRECONDITION);
     lapse_client_free(client);
     fake_cluster_free(cluster);

@@ -1,6 +1,5 @@
 /* Tests when a client sends a revocation to a second node, and which response it returns (client/lib/copy_queue.h). */
 #include <stdatomic.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "client/lib/api.h"
@@ -9,6 +8,7 @@
 #include "tests/unit/client/lib/fake_node.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/wait.h"
 
 #define LONG_MS 60000
 /* The client opens its standby connection after a twentieth of its connect timeout. */
@@ -27,12 +27,6 @@ struct fixture {
     struct lapse_error error;
     _Atomic uint32_t n_results;
 };
-
-static void wait_for_count(uint32_t (*count)(struct fake_node *node), struct fake_node *node, uint32_t n)
-{
-    for (const int64_t until_ms = clock_boot_ms() + LONG_MS / 2; count(node) < n; usleep(1000))
-        expect_lt(clock_boot_ms(), until_ms, "the count is %u instead of %u", count(node), n);
-}
 
 static void revoke_now(struct fixture *f)
 {
@@ -65,7 +59,7 @@ static void open_with_standby(struct fixture *f)
 {
     open_fixture(f);
     revoke_now(f);
-    wait_for_count(fake_node_standbys, f->standby, 1);
+    WAIT_UNTIL(fake_node_standbys(f->standby) >= 1);
 }
 
 static void close_fixture(struct fixture *f)
@@ -92,8 +86,8 @@ static void start_copied_revocation(struct fixture *f, enum fake_mode standby_mo
     f->n_results = 0;
     lapse_call_free(f->call);
     expect(lapse_is_ok(lapse_revoke_async(f->client, &args, LONG_MS, on_result, f, &f->call, NULL)));
-    wait_for_count(fake_node_calls, f->current, originals + 1);
-    wait_for_count(fake_node_calls, f->standby, copies + 1);
+    WAIT_UNTIL(fake_node_calls(f->current) >= originals + 1);
+    WAIT_UNTIL(fake_node_calls(f->standby) >= copies + 1);
 }
 
 static void expect_no_result(struct fixture *f)
@@ -104,8 +98,7 @@ static void expect_no_result(struct fixture *f)
 
 static void expect_result(struct fixture *f, enum lapse_code code)
 {
-    while (f->n_results == 0)
-        usleep(1000);
+    WAIT_UNTIL(f->n_results > 0);
     expect_eq(f->error.code, code, "%s", f->error.message);
 }
 

@@ -10,6 +10,7 @@
 #include "tests/unit/client/lib/fake_node.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/wait.h"
 
 #define SEEN_MAX 8192
 
@@ -101,18 +102,6 @@ static void on_end(void *arg, const struct lapse_error *why)
 
 static const struct lapse_watch_callbacks callbacks = {on_event,        on_resync,   on_snapshot_grant, NULL,
                                                        on_snapshot_end, on_progress, on_status,         on_end};
-
-#define WAIT_FOR(seen, condition)                                                                                      \
-    do {                                                                                                               \
-        bool met_;                                                                                                     \
-        do {                                                                                                           \
-            pthread_mutex_lock(&(seen)->lock);                                                                         \
-            met_ = (condition);                                                                                        \
-            pthread_mutex_unlock(&(seen)->lock);                                                                       \
-            if (!met_)                                                                                                 \
-                usleep(1000);                                                                                          \
-        } while (!met_);                                                                                               \
-    } while (0)
 
 struct fixture {
     struct fake_cluster *cluster;

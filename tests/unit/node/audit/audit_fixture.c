@@ -176,8 +176,7 @@ void audit_node_deliver(struct audit_node *node, uint64_t revision)
         audit_event(node->audit, &chain->places[node->told], chain->events[node->told - 1],
                     blob_slice(chain->events[node->told - 1]));
     }
-    while (!audit_flush(node->audit))
-        audit_sleep();
+    WAIT_UNTIL(audit_flush(node->audit));
 }
 
 void audit_connect(struct audit_world *world)
@@ -198,11 +197,6 @@ struct audit_status audit_now(const struct audit_node *node)
     struct audit_status status;
     audit_get_status(node->audit, &status);
     return status;
-}
-
-void audit_sleep(void)
-{
-    (void)usleep(1000);
 }
 
 /* --- queries ------------------------------------------------------------------------------------------------------ */

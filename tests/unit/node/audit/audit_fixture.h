@@ -8,6 +8,7 @@
 #include "node/audit/audit.h"
 #include "node/audit/audit_frame.h"
 #include "proto/command/event.h"
+#include "tests/unit/wait.h"
 
 #define AUDIT_NODES 3u
 #define AUDIT_NO_SCRUB INT64_C(3600000000)
@@ -64,15 +65,6 @@ void audit_node_deliver(struct audit_node *node, uint64_t revision);
 void audit_connect(struct audit_world *world);
 
 struct audit_status audit_now(const struct audit_node *node);
-/* Waits until the condition holds. Fails the test after a minute. */
-#define AUDIT_EVENTUALLY(condition)                                                                                    \
-    do {                                                                                                               \
-        bool holds_ = false;                                                                                           \
-        for (int tries_ = 0; tries_ < 60000 && !(holds_ = (condition)); tries_++)                                      \
-            audit_sleep();                                                                                             \
-        expect(holds_, "never: " #condition);                                                                          \
-    } while (0)
-void audit_sleep(void);
 /* Submits the job and waits for its result. */
 void audit_node_run_job(struct audit_node *node, struct audit_job *job);
 /* Pass this value as `revision` to the functions below to open the catalog of segments. For any other value, they open

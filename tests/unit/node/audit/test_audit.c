@@ -44,13 +44,13 @@ Test(audit, records_are_written_and_survive_a_restart)
     struct audit_node *node = &world->nodes[0];
     audit_node_start(world, 0, 0);
     audit_node_deliver(node, 5000);
-    AUDIT_EVENTUALLY(has_all(node, 5000));
+    WAIT_UNTIL(has_all(node, 5000));
     audit_node_stop(node);
     expect_eq(audit_count(node), 5000);
     /* The store starts from its snapshot, and the Raft log replays the later events. */
     audit_node_start(world, 0, 3000);
     audit_node_deliver(node, 5000);
-    AUDIT_EVENTUALLY(has_all(node, 5000) && audit_head_revision(node->audit) > 0);
+    WAIT_UNTIL(has_all(node, 5000) && audit_head_revision(node->audit) > 0);
     expect_eq(audit_now(node).corrupt, 0);
     audit_node_stop(node);
     expect_eq(audit_count(node), 5000);
@@ -64,10 +64,10 @@ Test(audit, the_log_may_be_dropped_once_everything_is_on_the_disk)
     audit_node_start(world, 0, 0);
     expect_not(audit_is_durable(node->audit, 100));
     audit_node_deliver(node, 99);
-    AUDIT_EVENTUALLY(has_all(node, 99));
+    WAIT_UNTIL(has_all(node, 99));
     expect_not(audit_is_durable(node->audit, 100));
     audit_node_deliver(node, 100);
-    AUDIT_EVENTUALLY(audit_is_durable(node->audit, 100));
+    WAIT_UNTIL(audit_is_durable(node->audit, 100));
     expect_eq(audit_count(node), 100);
     audit_world_free(world);
 }
@@ -86,7 +86,7 @@ static struct audit_world *gathering_world(int64_t tail_gather_us)
     world->tail_gather_us = tail_gather_us;
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 1);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 1));
+    WAIT_UNTIL(has_all(&world->nodes[0], 1));
     return world;
 }
 
@@ -117,7 +117,7 @@ Test(audit, a_query_flushes_the_batch_only_if_it_needs_its_records)
     job.up_to = 50;
     audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_OK);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 50);
+    WAIT_UNTIL(audit_now(node).newest == 50);
     audit_job_clear(&job);
     audit_world_free(world);
 }
@@ -144,7 +144,7 @@ Test(audit, a_tailing_reader_shortens_the_time_for_which_records_are_batched)
     struct audit_world *world = gathering_world(2 * NAP_US);
     struct audit_node *node = &world->nodes[0];
     struct audit_job job;
-    AUDIT_EVENTUALLY(audit_head_revision(node->audit) == 1);
+    WAIT_UNTIL(audit_head_revision(node->audit) == 1);
     audit_job_init(&job, AUDIT_TAIL);
     job.cursor = 2;
     job.page = 100;
@@ -185,7 +185,7 @@ Test(audit, the_signed_head_of_another_node_flushes_the_batch_for_the_comparison
     audit_node_start(world, 1, 0);
     audit_connect(world);
     audit_node_deliver(&world->nodes[1], 50);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).newest == 50);
+    WAIT_UNTIL(audit_now(&world->nodes[0]).newest == 50);
     audit_world_free(world);
 }
 
@@ -194,7 +194,7 @@ Test(audit, pending_log_compaction_flushes_the_batch)
     struct audit_world *world = gathering_world(AN_HOUR_US);
     struct audit_node *node = &world->nodes[0];
     audit_node_deliver(node, 50);
-    AUDIT_EVENTUALLY(audit_is_durable(node->audit, 50));
+    WAIT_UNTIL(audit_is_durable(node->audit, 50));
     audit_world_free(world);
 }
 
@@ -203,7 +203,7 @@ Test(audit, enough_records_are_written_without_waiting_for_more)
     struct audit_world *world = gathering_world(AN_HOUR_US);
     struct audit_node *node = &world->nodes[0];
     audit_node_deliver(node, 5000);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 5000);
+    WAIT_UNTIL(audit_now(node).newest == 5000);
     audit_world_free(world);
 }
 
@@ -213,13 +213,13 @@ Test(audit, a_record_that_contradicts_the_log_quarantines_the_file)
     struct audit_node *node = &world->nodes[0];
     audit_node_start(world, 0, 0);
     audit_node_deliver(node, 200);
-    AUDIT_EVENTUALLY(has_all(node, 200));
+    WAIT_UNTIL(has_all(node, 200));
     audit_node_stop(node);
     audit_execute(node, 150, "UPDATE records SET hash = zeroblob(32) WHERE revision = 150");
     audit_node_start(world, 0, 100);
     audit_node_deliver(node, 200);
-    AUDIT_EVENTUALLY(audit_now(node).corrupt == 1);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 200);
+    WAIT_UNTIL(audit_now(node).corrupt == 1);
+    WAIT_UNTIL(audit_now(node).newest == 200);
     expect_eq(count_aside(node), 1);
     audit_world_free(world);
 }
@@ -232,12 +232,12 @@ Test(audit, a_new_node_gets_everything_from_the_others)
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
         audit_node_deliver(&world->nodes[i], 6000);
-        AUDIT_EVENTUALLY(has_all(&world->nodes[i], 6000));
+        WAIT_UNTIL(has_all(&world->nodes[i], 6000));
     }
     audit_node_start(world, 2, 5500); /* The node starts at a later revision, as after a snapshot from the leader. */
     audit_connect(world);
     audit_node_deliver(&world->nodes[2], 6000);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[2], 6000));
+    WAIT_UNTIL(has_all(&world->nodes[2], 6000));
     expect_geq(audit_now(&world->nodes[2]).gaps_total, 1);
     for (uint32_t i = 0; i < AUDIT_NODES; i++)
         audit_node_stop(&world->nodes[i]);
@@ -250,11 +250,11 @@ Test(audit, a_gap_is_still_known_after_a_restart)
     struct audit_world *world = world_with(3000);
     audit_node_start(world, 2, 0);
     audit_node_deliver(&world->nodes[2], 1000);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[2], 1000));
+    WAIT_UNTIL(has_all(&world->nodes[2], 1000));
     audit_replaced(world->nodes[2].audit, &world->chain.places[2000]);
     world->nodes[2].told = 2000;
     audit_node_deliver(&world->nodes[2], 2500);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[2]).newest == 2500);
+    WAIT_UNTIL(audit_now(&world->nodes[2]).newest == 2500);
     expect_eq(audit_now(&world->nodes[2]).revision, 1000);
     audit_node_stop(&world->nodes[2]);
     audit_node_start(world, 2, 2400);
@@ -262,7 +262,7 @@ Test(audit, a_gap_is_still_known_after_a_restart)
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 3000);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[2], 3000));
+    WAIT_UNTIL(has_all(&world->nodes[2], 3000));
     expect_eq(audit_now(&world->nodes[2]).corrupt, 0);
     for (uint32_t i = 0; i < AUDIT_NODES; i++)
         audit_node_stop(&world->nodes[i]);
@@ -279,16 +279,16 @@ Test(audit, a_lone_node_fills_a_gap_from_its_log_after_a_restart)
     audit_replaced(node->audit, &world->chain.places[200]);
     node->told = 200;
     audit_node_deliver(node, 300);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 300);
+    WAIT_UNTIL(audit_now(node).newest == 300);
     audit_node_stop(node);
     audit_node_start(world, 0, 150);
     audit_node_deliver(node, 300);
-    AUDIT_EVENTUALLY(audit_count(node) == 250);
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT last FROM gaps") == 150);
+    WAIT_UNTIL(audit_count(node) == 250);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT last FROM gaps") == 150);
     audit_node_stop(node);
     audit_node_start(world, 0, 0);
     audit_node_deliver(node, 300);
-    AUDIT_EVENTUALLY(has_all(node, 300));
+    WAIT_UNTIL(has_all(node, 300));
     expect_eq(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM gaps"), 0);
     audit_world_free(world);
 }
@@ -299,16 +299,16 @@ Test(audit, unverifiable_records_are_discarded_and_fetched_from_another_node)
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
         audit_node_deliver(&world->nodes[i], 2000);
-        AUDIT_EVENTUALLY(has_all(&world->nodes[i], 2000));
+        WAIT_UNTIL(has_all(&world->nodes[i], 2000));
     }
     atomic_store(&world->liar, 1);
     audit_node_start(world, 2, 2000);
     audit_set_peers(world->nodes[2].audit, (const uint64_t[]){1}, 1);
     uint64_t frames = atomic_load(&world->frames);
-    AUDIT_EVENTUALLY(atomic_load(&world->frames) >= frames + 4);
+    WAIT_UNTIL(atomic_load(&world->frames) >= frames + 4);
     expect_eq(audit_now(&world->nodes[2]).revision, 0);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[2], 2000));
+    WAIT_UNTIL(has_all(&world->nodes[2], 2000));
     for (uint32_t i = 0; i < AUDIT_NODES; i++)
         audit_node_stop(&world->nodes[i]);
     expect_equal(&world->nodes[0], &world->nodes[2]);
@@ -334,20 +334,20 @@ Test(audit, a_full_queue_causes_a_gap_and_never_blocks)
     for (uint32_t told = 0; told < n;) {
         told = n - told > 10000 ? told + 10000 : n;
         audit_node_deliver(&world->nodes[1], told);
-        AUDIT_EVENTUALLY(has_all(&world->nodes[1], told));
+        WAIT_UNTIL(has_all(&world->nodes[1], told));
     }
     for (uint32_t i = 0; i < n; i++) {
         node->told++;
         audit_event(node->audit, &world->chain.places[node->told], world->chain.events[node->told - 1],
                     blob_slice(world->chain.events[node->told - 1]));
     }
-    AUDIT_EVENTUALLY(audit_flush(node->audit));
-    AUDIT_EVENTUALLY(audit_now(node).newest > 1000);
-    AUDIT_EVENTUALLY(((void)audit_flush(node->audit), audit_now(node).newest == n));
+    WAIT_UNTIL(audit_flush(node->audit));
+    WAIT_UNTIL(audit_now(node).newest > 1000);
+    WAIT_UNTIL(((void)audit_flush(node->audit), audit_now(node).newest == n));
     expect_eq(audit_now(node).gaps_total, 1);
     expect_lt(audit_now(node).revision, n);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(node, n));
+    WAIT_UNTIL(has_all(node, n));
     audit_world_free(world);
 }
 
@@ -359,14 +359,14 @@ static void expect_repaired(uint64_t revision, const char *damage)
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
         audit_node_deliver(&world->nodes[i], 3000);
-        AUDIT_EVENTUALLY(has_all(&world->nodes[i], 3000));
+        WAIT_UNTIL(has_all(&world->nodes[i], 3000));
     }
     audit_node_stop(&world->nodes[0]);
     audit_execute(&world->nodes[0], revision, damage);
     audit_node_start(world, 0, 3000);
     audit_connect(world);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).corrupt == 1);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 3000));
+    WAIT_UNTIL(audit_now(&world->nodes[0]).corrupt == 1);
+    WAIT_UNTIL(has_all(&world->nodes[0], 3000));
     expect_geq(count_aside(&world->nodes[0]), 1);
     audit_node_stop(&world->nodes[0]);
     audit_node_stop(&world->nodes[1]);
@@ -409,7 +409,7 @@ Test(audit, a_file_that_is_not_a_database_is_quarantined)
     CHECK(system(command) == 0);
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 10);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 10));
+    WAIT_UNTIL(has_all(&world->nodes[0], 10));
     expect_eq(count_aside(&world->nodes[0]), 1);
     audit_world_free(world);
 }
@@ -427,14 +427,14 @@ static void expect_other_history_put_aside(uint64_t start)
     chain_grow(&fork->chain, 300);
     audit_node_start(fork, 0, 0);
     audit_node_deliver(&fork->nodes[0], 300);
-    AUDIT_EVENTUALLY(has_all(&fork->nodes[0], 300));
+    WAIT_UNTIL(has_all(&fork->nodes[0], 300));
     audit_node_stop(&fork->nodes[0]);
     (void)snprintf(command, sizeof command, "cp -r %s/* %s/", fork->nodes[0].dir, world->nodes[0].dir);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, start);
-    AUDIT_EVENTUALLY(start == 0 || audit_now(&world->nodes[0]).corrupt == 1);
+    WAIT_UNTIL(start == 0 || audit_now(&world->nodes[0]).corrupt == 1);
     audit_node_deliver(&world->nodes[0], 300);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).corrupt == 1 && audit_now(&world->nodes[0]).newest == 300);
+    WAIT_UNTIL(audit_now(&world->nodes[0]).corrupt == 1 && audit_now(&world->nodes[0]).newest == 300);
     expect_eq(count_aside(&world->nodes[0]), 1);
     audit_world_free(fork);
     audit_world_free(world);
@@ -464,8 +464,8 @@ static struct audit_world *world_with_closed(uint32_t nodes)
     for (uint32_t i = 0; i < nodes; i++) {
         audit_node_start(world, i, 0);
         audit_node_deliver(&world->nodes[i], 3500);
-        AUDIT_EVENTUALLY(has_all(&world->nodes[i], 3500));
-        AUDIT_EVENTUALLY(n_closed(&world->nodes[i]) == 3);
+        WAIT_UNTIL(has_all(&world->nodes[i], 3500));
+        WAIT_UNTIL(n_closed(&world->nodes[i]) == 3);
     }
     return world;
 }
@@ -490,11 +490,11 @@ Test(audit, a_closed_segment_that_was_verified_is_not_hashed_again_at_a_start)
     struct audit_node *node = &world->nodes[0];
     audit_node_stop(node);
     audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE is_verified") == 3);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE is_verified") == 3);
     audit_node_stop(node);
     audit_execute(node, 1500, "UPDATE records SET subject = 'user:nobody' WHERE revision = 1500");
     audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(has_all(node, 3500) && audit_head_revision(node->audit) == 3500);
+    WAIT_UNTIL(has_all(node, 3500) && audit_head_revision(node->audit) == 3500);
     expect_eq(audit_now(node).corrupt, 0);
     audit_world_free(world);
 }
@@ -508,13 +508,13 @@ static void expect_one_fetched(const char *command_format, uint64_t first, uint6
     (void)snprintf(command, sizeof command, command_format, node->dir);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(audit_now(node).corrupt == 1);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 3500);
+    WAIT_UNTIL(audit_now(node).corrupt == 1);
+    WAIT_UNTIL(audit_now(node).newest == 3500);
     expect_eq(audit_now(node).revision, first - 1, "only the damaged records are missing");
     expect_eq(audit_count(node), 3500 - (int64_t)(last - first + 1));
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(node, 3500));
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(has_all(node, 3500));
+    WAIT_UNTIL(n_closed(node) == 3);
     audit_node_stop(node);
     audit_node_stop(&world->nodes[1]);
     expect_equal(node, &world->nodes[1]);
@@ -547,7 +547,7 @@ Test(audit, a_rehashed_closed_segment_does_not_verify)
     audit_execute(node, AUDIT_CATALOG, "UPDATE segments SET hash = CAST(hex(zeroblob(16)) AS BLOB) WHERE first = 1001");
     audit_node_start(world, 0, 3500);
     audit_connect(world);
-    AUDIT_EVENTUALLY(audit_now(node).corrupt >= 1 && has_all(node, 3500));
+    WAIT_UNTIL(audit_now(node).corrupt >= 1 && has_all(node, 3500));
     audit_node_stop(node);
     audit_node_stop(&world->nodes[1]);
     expect_equal(node, &world->nodes[1]);
@@ -562,7 +562,7 @@ Test(audit, records_past_retention_are_removed_and_not_fetched_again)
         audit_node_start(world, i, 0);
         audit_set_time(world->nodes[i].audit, AUDIT_TIME_MS + 3500 * 1000);
         audit_node_deliver(&world->nodes[i], 3500);
-        AUDIT_EVENTUALLY(audit_number(&world->nodes[i], AUDIT_CATALOG, "SELECT oldest FROM about") == 2001);
+        WAIT_UNTIL(audit_number(&world->nodes[i], AUDIT_CATALOG, "SELECT oldest FROM about") == 2001);
         expect_eq(audit_count(&world->nodes[i]), 1500);
     }
     struct audit_job job;
@@ -582,7 +582,7 @@ Test(audit, records_past_retention_are_removed_and_not_fetched_again)
     audit_job_clear(&job);
     audit_node_start(world, 2, 3500); /* This node starts empty and fetches the records that the other nodes retain. */
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[2], 3500));
+    WAIT_UNTIL(has_all(&world->nodes[2], 3500));
     for (uint32_t i = 0; i < 3; i++)
         audit_node_stop(&world->nodes[i]);
     expect_equal(&world->nodes[0], &world->nodes[2]);
@@ -598,7 +598,7 @@ Test(audit, retention_keeps_a_segment_whose_last_record_has_no_backup)
     audit_node_start(world, 0, 0);
     audit_set_time(node->audit, AUDIT_TIME_MS + 3500 * 1000);
     audit_node_deliver(node, 3500);
-    AUDIT_EVENTUALLY(has_all(node, 3500) && audit_number(node, AUDIT_CATALOG, "SELECT oldest FROM about") > 1);
+    WAIT_UNTIL(has_all(node, 3500) && audit_number(node, AUDIT_CATALOG, "SELECT oldest FROM about") > 1);
     audit_node_stop(node);
     expect_eq(audit_count(node), 2500);
     audit_world_free(world);
@@ -641,9 +641,9 @@ Test(audit, a_full_disk_uses_the_reserve_and_recovers_when_space_is_freed)
     world->reserve_bytes = 4 * 1024 * 1024;
     audit_node_start(world, 0, 0);
     audit_node_deliver(node, 100);
-    AUDIT_EVENTUALLY(has_all(node, 100));
+    WAIT_UNTIL(has_all(node, 100));
     /* The node reserves the disk space after it has written the first records. */
-    AUDIT_EVENTUALLY(has_reserve(node->dir, world->reserve_bytes));
+    WAIT_UNTIL(has_reserve(node->dir, world->reserve_bytes));
     expect_not(audit_now(node).full);
     fill_disk(node->dir);
     /* The node has released its reserved space while fill_disk ran, and fill_disk took that space too. */
@@ -655,7 +655,7 @@ Test(audit, a_full_disk_uses_the_reserve_and_recovers_when_space_is_freed)
      * space. */
     for (uint64_t told = 300; !audit_now(node).full; told += 200) {
         audit_node_deliver(node, told);
-        AUDIT_EVENTUALLY(has_all(node, told));
+        WAIT_UNTIL(has_all(node, told));
     }
     fill_disk(node->dir);
     audit_node_deliver(node, 20000); /* There is no space, so the records wait. */
@@ -663,8 +663,8 @@ Test(audit, a_full_disk_uses_the_reserve_and_recovers_when_space_is_freed)
     expect_not(audit_is_durable(node->audit, 20000));
     (void)snprintf(filler, sizeof filler, "mount -o remount,size=128m %s", node->dir);
     expect_eq(system(filler), 0);
-    AUDIT_EVENTUALLY(has_all(node, 20000));
-    AUDIT_EVENTUALLY(!audit_now(node).full);
+    WAIT_UNTIL(has_all(node, 20000));
+    WAIT_UNTIL(!audit_now(node).full);
     expect_eq(audit_now(node).gaps_total, 0);
     audit_node_stop(node);
     expect_eq(umount(node->dir), 0);
@@ -684,16 +684,16 @@ Test(audit, a_node_that_starts_on_a_full_disk_can_read_an_older_open_segment)
     /* The disk counts as full, because it has less than three times the reserve. No segment is closed. */
     world->reserve_bytes = 16 * 1024 * 1024;
     audit_node_start(world, 0, 0);
-    AUDIT_EVENTUALLY(audit_now(node).full);
+    WAIT_UNTIL(audit_now(node).full);
     audit_node_deliver(node, 2100);
-    AUDIT_EVENTUALLY(has_all(node, 2100));
+    WAIT_UNTIL(has_all(node, 2100));
     audit_node_stop(node);
     expect_eq(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE NOT is_closed"), 3);
     (void)snprintf(command, sizeof command, "rm -f %s/audit/*-shm", node->dir);
     expect_eq(system(command), 0);
     fill_disk(node->dir);
     audit_node_start(world, 0, 2100);
-    AUDIT_EVENTUALLY(has_all(node, 2100));
+    WAIT_UNTIL(has_all(node, 2100));
     fill_disk(node->dir);
     audit_job_init(&job, AUDIT_QUERY);
     job.page = 100;

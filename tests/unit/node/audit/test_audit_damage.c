@@ -32,13 +32,13 @@ static struct audit_inventory await_inventory(struct audit_node *node)
 {
     struct audit_inventory inventory = {0};
     struct audit_loss loss;
-    AUDIT_EVENTUALLY((audit_poll_inventory(node->audit, &inventory, &loss), inventory.newest == node->told));
+    WAIT_UNTIL((audit_poll_inventory(node->audit, &inventory, &loss), inventory.newest == node->told));
     return inventory;
 }
 
 static void await_summaries(const struct audit_node *node, int64_t n)
 {
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE has_summary") == n);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE has_summary") == n);
 }
 
 /* Returns a world of stopped nodes. Each has the whole log, and has verified its closed segments. */
@@ -116,7 +116,7 @@ static void expect_restored(struct audit_node *node, const char *what)
         start_node(node->world, 1, AUDIT_NO_SCRUB);
     audit_connect(node->world);
     expect_eq(query_all(intact, &expected), LAPSE_OK);
-    AUDIT_EVENTUALLY((found = (struct chain_head){0}, query_all(node, &found) == LAPSE_OK));
+    WAIT_UNTIL((found = (struct chain_head){0}, query_all(node, &found) == LAPSE_OK));
     expect(chain_head_equal(&found, &expected), "%s", what);
 }
 
@@ -153,7 +153,7 @@ Test(audit_damage, G9_no_kind_of_read_uses_a_changed_record_and_each_starts_the_
         start_node(world, 0, AUDIT_NO_SCRUB);
         expect_eq(audit_now(node).corrupt, 0, "a start reads no verified segment");
         expect_eq(run_pages(node, jobs[i], NULL), LAPSE_UNAVAILABLE, "job %zu", i);
-        AUDIT_EVENTUALLY(audit_now(node).corrupt == 1);
+        WAIT_UNTIL(audit_now(node).corrupt == 1);
         expect_only_gap(node, 303, 303);
         expect_eq(run_pages(node, jobs[i], NULL), LAPSE_UNAVAILABLE, "job %zu", i);
         expect_restored(node, "the records");
@@ -174,7 +174,7 @@ Test(audit_damage, a_changed_hash_is_no_rollback_and_is_repaired_without_a_peer)
     job.seen = world->chain.places[303];
     audit_node_run_job(node, &job);
     expect_eq(job.verdict, AUDIT_UNKNOWN);
-    AUDIT_EVENTUALLY((audit_node_run_job(node, &job), job.verdict == AUDIT_AGREES));
+    WAIT_UNTIL((audit_node_run_job(node, &job), job.verdict == AUDIT_AGREES));
     audit_job_clear(&job);
     audit_world_free(world);
 }
@@ -203,7 +203,7 @@ Test(audit_damage, a_query_during_retention_is_complete_or_fails)
         struct chain_head found = {0};
         code = run_pages(node, job, &found);
         expect(code != LAPSE_OK || chain_head_equal(&found, &expected));
-        audit_sleep();
+        (void)usleep(1000);
     }
     expect_eq(code, LAPSE_OUT_OF_RANGE);
     audit_world_free(world);
@@ -230,7 +230,7 @@ Test(audit_damage, G9_the_scrub_finds_damage_without_a_read)
         reset_node(node);
         audit_execute(node, changes[i].revision, changes[i].sql);
         start_node(world, 0, FAST_SCRUB_US);
-        AUDIT_EVENTUALLY(audit_now(node).corrupt > 0);
+        WAIT_UNTIL(audit_now(node).corrupt > 0);
         expect_restored(node, changes[i].sql);
         expect_eq(audit_now(node).corrupt, 1, "%s", changes[i].sql);
     }
@@ -249,7 +249,7 @@ Test(audit_damage, the_scrub_finds_a_changed_entry_of_every_index)
         (void)snprintf(sql, sizeof sql, "SELECT rootpage FROM sqlite_schema WHERE type = 'index' LIMIT %d, 1", i);
         flip_bits(node, SECOND, audit_number(node, 201, sql) * PAGE_BYTES - 1, 1); /* Entries start at a page's end. */
         start_node(world, 0, FAST_SCRUB_US);
-        AUDIT_EVENTUALLY(audit_now(node).corrupt == 1);
+        WAIT_UNTIL(audit_now(node).corrupt == 1);
         expect_eq(await_inventory(node).n_gaps, 0);
     }
     audit_world_free(world);
@@ -271,7 +271,7 @@ Test(audit_damage, a_start_reads_only_recent_segments_and_the_scrub_reads_the_ot
     audit_node_stop(node);
     const int64_t start_us = clock_boot_us();
     start_node(world, 0, STEP_US);
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, count) == CLOSED);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, count) == CLOSED);
     expect_geq(clock_boot_us() - start_us, 10 * STEP_US);
     expect_eq(audit_now(node).corrupt, 0);
     audit_world_free(world);
@@ -282,15 +282,15 @@ Test(audit_damage, G9_a_file_that_is_deleted_from_a_running_node_becomes_a_gap)
     struct audit_world *world = create_verified_world();
     struct audit_node *node = start_node(world, 0, 500 * 1000);
     run_shell(node, "rm 000000000001.db");
-    AUDIT_EVENTUALLY(audit_now(node).corrupt == 1);
+    WAIT_UNTIL(audit_now(node).corrupt == 1);
     expect_only_gap(node, 1, 200);
     expect_eq(await_inventory(node).oldest, 1);
     /* The writer has the newest segment open, so it can still copy its records. */
     run_shell(node, "rm 000000000601.db");
-    AUDIT_EVENTUALLY(audit_now(node).corrupt == 2);
+    WAIT_UNTIL(audit_now(node).corrupt == 2);
     expect_only_gap(node, 1, 200);
     run_shell(node, "mv ../audit ../deleted && rm -r ../deleted");
-    AUDIT_EVENTUALLY(audit_now(node).corrupt >= 3);
+    WAIT_UNTIL(audit_now(node).corrupt >= 3);
     expect_only_gap(node, 1, 601);
     expect_restored(node, "the records");
     audit_world_free(world);
@@ -299,7 +299,7 @@ Test(audit_damage, G9_a_file_that_is_deleted_from_a_running_node_becomes_a_gap)
 static void await_iterations(const struct audit_node *node, uint64_t n)
 {
     const uint64_t end = audit_now(node).iterations + n;
-    AUDIT_EVENTUALLY(audit_now(node).iterations >= end);
+    WAIT_UNTIL(audit_now(node).iterations >= end);
 }
 
 Test(audit_damage, a_lack_of_descriptors_is_no_damage_and_does_not_stop_writes)
@@ -308,11 +308,11 @@ Test(audit_damage, a_lack_of_descriptors_is_no_damage_and_does_not_stop_writes)
     struct audit_node *node = start_node(world, 0, FAST_SCRUB_US);
     struct rlimit limit;
     audit_node_deliver(node, EVENTS + 1);
-    AUDIT_EVENTUALLY(has_all(node, EVENTS + 1));
+    WAIT_UNTIL(has_all(node, EVENTS + 1));
     CHECK(getrlimit(RLIMIT_NOFILE, &limit) == 0 && setrlimit(RLIMIT_NOFILE, &(struct rlimit){3, limit.rlim_max}) == 0);
     await_iterations(node, 50);
     audit_node_deliver(node, EVENTS + 10);
-    AUDIT_EVENTUALLY(has_all(node, EVENTS + 10));
+    WAIT_UNTIL(has_all(node, EVENTS + 10));
     CHECK(setrlimit(RLIMIT_NOFILE, &limit) == 0);
     expect_eq(query_all(node, NULL), LAPSE_OK);
     expect_eq(audit_now(node).corrupt, 0);
@@ -358,10 +358,10 @@ Test(audit_damage, G9_nodes_whose_copies_of_a_segment_are_all_damaged_repair_eac
     audit_execute(b, 201, CHANGE_EVENT " WHERE revision IN (302, 400)");
     start_node(world, 0, FAST_SCRUB_US);
     start_node(world, 1, FAST_SCRUB_US);
-    AUDIT_EVENTUALLY(audit_now(a).corrupt > 0 && audit_now(b).corrupt > 0);
+    WAIT_UNTIL(audit_now(a).corrupt > 0 && audit_now(b).corrupt > 0);
     expect_lt(await_inventory(a).n_gaps, LIMIT_AUDIT_GAPS);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(a, EVENTS) && has_all(b, EVENTS));
+    WAIT_UNTIL(has_all(a, EVENTS) && has_all(b, EVENTS));
     audit_digest(&world->nodes[2], expected);
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_stop(&world->nodes[i]);
@@ -376,7 +376,7 @@ Test(audit_damage, a_truncated_segment_keeps_the_records_before_the_cut)
     struct audit_world *world = create_verified_world();
     run_shell(&world->nodes[0], "truncate -s 80K " SECOND);
     struct audit_node *node = start_node(world, 0, FAST_SCRUB_US);
-    AUDIT_EVENTUALLY(audit_now(node).corrupt == 1);
+    WAIT_UNTIL(audit_now(node).corrupt == 1);
     const struct audit_inventory inventory = await_inventory(node);
     expect(inventory.n_gaps == 1 && inventory.gaps[0].first > 201 && inventory.gaps[0].last == 400);
     expect_restored(node, "the records");
@@ -422,7 +422,7 @@ Test(audit_damage, unreadable_segments_do_not_stop_writes_and_return_when_they_a
     audit_node_deliver(node, EVENTS + 10);
     expect_eq(await_inventory(node).gaps[0].first, 401);
     run_shell(node, "chmod 600 *.bad-*");
-    AUDIT_EVENTUALLY(has_all(node, EVENTS + 10));
+    WAIT_UNTIL(has_all(node, EVENTS + 10));
     expect_eq(query_all(node, NULL), LAPSE_OK);
     audit_world_free(world);
 }
@@ -444,7 +444,7 @@ Test(audit_damage, G9_a_damaged_catalog_neither_discards_segments_nor_changes_th
     world->keep_bytes = 1;
     world->keep_from = 201;
     struct audit_node *node = start_node(world, 0, AUDIT_NO_SCRUB);
-    AUDIT_EVENTUALLY(await_inventory(node).oldest == 201);
+    WAIT_UNTIL(await_inventory(node).oldest == 201);
     world->keep_bytes = 0;
     for (size_t i = 0; i < ARRAY_LEN(scripts); i++) {
         audit_node_stop(node);
@@ -482,7 +482,7 @@ Test(audit_damage, a_random_flipped_bit_causes_no_wrong_answer_and_no_endless_re
         await_iterations(node, 30);
         expect_restored(node, what);
         audit_node_deliver(node, EVENTS + 10);
-        AUDIT_EVENTUALLY(audit_is_durable(node->audit, EVENTS + 10) && has_all(node, EVENTS + 10));
+        WAIT_UNTIL(audit_is_durable(node->audit, EVENTS + 10) && has_all(node, EVENTS + 10));
         expect_leq(audit_now(node).corrupt, 2, "%s", what);
     }
     audit_world_free(world);
@@ -496,9 +496,9 @@ Test(audit_damage, the_raft_log_is_kept_until_the_verification_at_the_start_is_c
     audit_execute(node, 650, CHANGE_EVENT " WHERE revision = 650");
     audit_node_start(world, 0, EVENTS);
     bool may_compact = false;
-    AUDIT_EVENTUALLY((may_compact |= !audit_may_have_gap(node->audit, 1, EVENTS), audit_now(node).corrupt > 0));
+    WAIT_UNTIL((may_compact |= !audit_may_have_gap(node->audit, 1, EVENTS), audit_now(node).corrupt > 0));
     expect_not(may_compact);
     expect_only_gap(node, 650, 650);
-    AUDIT_EVENTUALLY(!audit_may_have_gap(node->audit, 1, 600));
+    WAIT_UNTIL(!audit_may_have_gap(node->audit, 1, 600));
     audit_world_free(world);
 }

@@ -40,10 +40,10 @@ Test(audit, a_returned_head_is_compared_with_the_local_records)
     struct audit_node *node = &world->nodes[0];
     audit_node_start(world, 0, 0);
     audit_node_deliver(node, 100);
-    AUDIT_EVENTUALLY(audit_head_revision(node->audit) > 0);
+    WAIT_UNTIL(audit_head_revision(node->audit) > 0);
     struct audit_claim claim = claim_of(node), other;
     audit_node_deliver(node, 500);
-    AUDIT_EVENTUALLY(has_all(node, 500));
+    WAIT_UNTIL(has_all(node, 500));
     expect_eq(check_head(node, &claim, 400), AUDIT_AGREES);
     expect_eq(check_head(node, &claim, claim.revision), AUDIT_AGREES);
     expect_eq(check_head(node, &claim, claim.revision - 1), AUDIT_ROLLBACK,
@@ -69,7 +69,7 @@ Test(audit, a_head_of_another_history_is_a_rollback)
     chain_grow(&fork->chain, 300);
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 300);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 300) && audit_head_revision(world->nodes[0].audit) > 0);
+    WAIT_UNTIL(has_all(&world->nodes[0], 300) && audit_head_revision(world->nodes[0].audit) > 0);
     struct audit_job job;
     audit_job_init(&job, AUDIT_HEAD);
     audit_node_run_job(&world->nodes[0], &job);
@@ -85,7 +85,7 @@ Test(audit, a_head_of_another_history_is_a_rollback)
     audit_node_start(fork, 0, 0);
     chain_grow(&fork->chain, 400);
     audit_node_deliver(&fork->nodes[0], 400);
-    AUDIT_EVENTUALLY(has_all(&fork->nodes[0], 400));
+    WAIT_UNTIL(has_all(&fork->nodes[0], 400));
     expect_eq(check_head(&fork->nodes[0], &claim, 400), AUDIT_ROLLBACK);
     expect_eq(check_head(&fork->nodes[0], &claim, 200), AUDIT_ROLLBACK);
     claim.epoch--;
@@ -100,7 +100,7 @@ Test(audit, nodes_learn_each_others_keys_and_accept_each_others_heads)
     for (uint32_t i = 0; i < 2; i++) {
         audit_node_start(world, i, 0);
         audit_node_deliver(&world->nodes[i], 200);
-        AUDIT_EVENTUALLY(audit_head_revision(world->nodes[i].audit) > 0);
+        WAIT_UNTIL(audit_head_revision(world->nodes[i].audit) > 0);
     }
     struct audit_claim claim = claim_of(&world->nodes[0]);
     chain_grow(&world->chain, 300); /* Adds a point's registration after the signed head. */
@@ -108,8 +108,8 @@ Test(audit, nodes_learn_each_others_keys_and_accept_each_others_heads)
         audit_node_deliver(&world->nodes[i], 300);
     expect_eq(check_head(&world->nodes[1], &claim, 300), AUDIT_UNKNOWN, "its key is not known yet");
     audit_connect(world);
-    AUDIT_EVENTUALLY(audit_number(&world->nodes[1], AUDIT_CATALOG, "SELECT count(*) FROM keys") == 1);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[1], 300));
+    WAIT_UNTIL(audit_number(&world->nodes[1], AUDIT_CATALOG, "SELECT count(*) FROM keys") == 1);
+    WAIT_UNTIL(has_all(&world->nodes[1], 300));
     expect_eq(check_head(&world->nodes[1], &claim, 300), AUDIT_AGREES);
     audit_world_free(world);
 }
@@ -190,16 +190,16 @@ Test(audit, signs_no_record_of_an_earlier_run_before_the_log_confirms_it)
     struct audit_world *world = world_with(200);
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 200);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 200));
+    WAIT_UNTIL(has_all(&world->nodes[0], 200));
     audit_node_stop(&world->nodes[0]);
     audit_node_start(world, 0, 150);
     audit_node_deliver(&world->nodes[0], 160);
     uint64_t signed_to = 0;
-    AUDIT_EVENTUALLY((signed_to = signed_now(&world->nodes[0])) >= 160);
+    WAIT_UNTIL((signed_to = signed_now(&world->nodes[0])) >= 160);
     expect_eq(signed_to, 160u, "record %llu was signed", (unsigned long long)signed_to);
     expect_eq(audit_head_revision(world->nodes[0].audit), 0u);
     audit_node_deliver(&world->nodes[0], 200);
-    AUDIT_EVENTUALLY(signed_now(&world->nodes[0]) == 200);
+    WAIT_UNTIL(signed_now(&world->nodes[0]) == 200);
     audit_world_free(world);
 }
 
@@ -208,7 +208,7 @@ Test(audit, a_node_that_keeps_generating_keys_evicts_no_keys_of_others)
     struct audit_world *world = world_with(20);
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 20);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 20));
+    WAIT_UNTIL(has_all(&world->nodes[0], 20));
     audit_node_stop(&world->nodes[0]);
     struct audit_db *db = NULL;
     struct lapse_error error;
@@ -237,24 +237,24 @@ Test(audit, a_rolled_back_file_is_filled_again)
     char command[256];
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 100);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 100));
+    WAIT_UNTIL(has_all(&world->nodes[0], 100));
     audit_node_stop(&world->nodes[0]);
     (void)snprintf(command, sizeof command, "cp -r %s/audit %s/old", world->nodes[0].dir, world->nodes[0].dir);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, 100);
     audit_node_deliver(&world->nodes[0], 300);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 300));
+    WAIT_UNTIL(has_all(&world->nodes[0], 300));
     audit_node_stop(&world->nodes[0]);
     (void)snprintf(command, sizeof command, "cd %s && rm -r audit && mv old audit", world->nodes[0].dir);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, 250);
     audit_node_deliver(&world->nodes[0], 400);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).newest == 400);
+    WAIT_UNTIL(audit_now(&world->nodes[0]).newest == 400);
     expect_eq(audit_now(&world->nodes[0]).revision, 100u, "the revisions in between are a known gap");
     audit_node_start(world, 1, 0);
     audit_node_deliver(&world->nodes[1], 400);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 400));
+    WAIT_UNTIL(has_all(&world->nodes[0], 400));
     expect_eq(audit_now(&world->nodes[0]).corrupt, 0u);
     audit_world_free(world);
 }
@@ -274,6 +274,6 @@ Test(audit, recovers_after_a_directory_blocked_the_path_of_the_file)
     expect_eq(audit_now(&world->nodes[0]).newest, 0u);
     expect(!audit_is_durable(world->nodes[0].audit, 100), "the log must not be dropped");
     expect_eq(rmdir(path), 0);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 100));
+    WAIT_UNTIL(has_all(&world->nodes[0], 100));
     audit_world_free(world);
 }

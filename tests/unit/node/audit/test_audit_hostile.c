@@ -17,7 +17,7 @@ static void start_with(struct audit_world *world, uint32_t i, uint64_t revision)
 {
     audit_node_start(world, i, 0);
     audit_node_deliver(&world->nodes[i], revision);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[i], revision));
+    WAIT_UNTIL(has_all(&world->nodes[i], revision));
 }
 
 /* Simulates the replacement of the store by a snapshot at `revision`. */
@@ -82,10 +82,10 @@ Test(audit_hostile, a_piece_that_reaches_into_another_segment_is_refused)
     world->puppet = send_too_much;
     audit_node_start(world, 0, 1500);
     audit_set_peers(world->nodes[0].audit, (const uint64_t[]){2}, 1);
-    AUDIT_EVENTUALLY(atomic_load(&world->frames) >= 2);
+    WAIT_UNTIL(atomic_load(&world->frames) >= 2);
     start_with(world, 2, 1500);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[0], 1500));
+    WAIT_UNTIL(has_all(&world->nodes[0], 1500));
     audit_world_free(world);
 }
 
@@ -105,10 +105,10 @@ Test(audit_hostile, a_node_with_zero_retention_does_not_affect_the_others)
     audit_node_deliver(node, 1500);
     audit_set_peers(node->audit, (const uint64_t[]){2, 3}, 2);
     uint64_t frames = atomic_load(&world->frames);
-    AUDIT_EVENTUALLY(atomic_load(&world->frames) >= frames + 5);
+    WAIT_UNTIL(atomic_load(&world->frames) >= frames + 5);
     expect_eq(oldest(node), 1);
     start_with(world, 2, 1500);
-    AUDIT_EVENTUALLY(has_all(node, 1500));
+    WAIT_UNTIL(has_all(node, 1500));
     expect_eq(audit_count(node), 1500);
     audit_world_free(world);
 }
@@ -128,7 +128,7 @@ Test(audit_hostile, a_response_from_a_node_that_has_left_is_accepted)
     audit_node_start(world, 0, 500);
     audit_node_deliver(node, 900);
     audit_set_peers(node->audit, (const uint64_t[]){2}, 1);
-    AUDIT_EVENTUALLY(has_all(node, 900));
+    WAIT_UNTIL(has_all(node, 900));
     expect_eq(oldest(node), 1);
     audit_world_free(world);
 }
@@ -144,9 +144,9 @@ Test(audit_hostile, records_that_only_this_node_has_are_not_removed_on_reports_f
     start_with(world, 0, 2500);
     install_snapshot(node, 3000);
     audit_node_deliver(node, 3500);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 3500);
+    WAIT_UNTIL(audit_now(node).newest == 3500);
     audit_set_peers(node->audit, (const uint64_t[]){2}, 1);
-    AUDIT_EVENTUALLY(has_all(node, 3500));
+    WAIT_UNTIL(has_all(node, 3500));
     expect_eq(oldest(node), 3001);
     audit_node_stop(node);
     (void)snprintf(
@@ -167,20 +167,20 @@ Test(audit_hostile, the_retention_limit_of_others_can_be_learned_indirectly)
     audit_node_start(world, 0, 0);
     audit_set_time(world->nodes[0].audit, AUDIT_TIME_MS + 2500 * 1000);
     audit_node_deliver(&world->nodes[0], 2500);
-    AUDIT_EVENTUALLY(oldest(&world->nodes[0]) == 2001);
+    WAIT_UNTIL(oldest(&world->nodes[0]) == 2001);
     audit_node_start(world, 2, 2500);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[2]).newest == 2500);
+    WAIT_UNTIL(audit_now(&world->nodes[2]).newest == 2500);
     audit_job_init(&job, AUDIT_QUERY); /* After this query, the node's reader has the catalog open. */
     job.page = 1;
     audit_node_run_job(&world->nodes[2], &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
     audit_job_clear(&job);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[2], 2500));
+    WAIT_UNTIL(has_all(&world->nodes[2], 2500));
     audit_node_stop(&world->nodes[0]);
     audit_node_start(world, 1, 2500);
     audit_set_peers(world->nodes[1].audit, (const uint64_t[]){3}, 1);
-    AUDIT_EVENTUALLY(has_all(&world->nodes[1], 2500));
+    WAIT_UNTIL(has_all(&world->nodes[1], 2500));
     expect_eq(oldest(&world->nodes[1]), 2001);
     audit_world_free(world);
 }
@@ -198,10 +198,10 @@ Test(audit_hostile, untracked_gaps_are_all_closed_without_new_records)
         install_snapshot(node, at - 1);
         audit_node_deliver(node, at);
     }
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM gaps") == LIMIT_AUDIT_GAPS);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM gaps") == LIMIT_AUDIT_GAPS);
     start_with(world, 1, EVENTS);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(node, EVENTS));
+    WAIT_UNTIL(has_all(node, EVENTS));
     expect_eq(audit_count(node), EVENTS);
     audit_world_free(world);
 }
@@ -217,12 +217,12 @@ Test(audit_hostile, two_nodes_fill_the_adjacent_gaps_of_each_other)
     audit_node_deliver(a, 500);
     install_snapshot(b, 100);
     audit_node_deliver(b, 200);
-    AUDIT_EVENTUALLY(audit_now(b).newest == 200);
+    WAIT_UNTIL(audit_now(b).newest == 200);
     install_snapshot(b, 300);
     audit_node_deliver(b, 500);
-    AUDIT_EVENTUALLY(audit_now(a).newest == 500 && audit_now(b).newest == 500);
+    WAIT_UNTIL(audit_now(a).newest == 500 && audit_now(b).newest == 500);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(a, 500) && has_all(b, 500));
+    WAIT_UNTIL(has_all(a, 500) && has_all(b, 500));
     audit_world_free(world);
 }
 
@@ -233,13 +233,13 @@ Test(audit_hostile, adjacent_gaps_merge_and_are_not_corruption)
     struct audit_node *node = &world->nodes[0];
     start_with(world, 0, 50);
     install_snapshot(node, 100);
-    AUDIT_EVENTUALLY(((void)audit_flush(node->audit), audit_now(node).newest == 100));
+    WAIT_UNTIL(((void)audit_flush(node->audit), audit_now(node).newest == 100));
     install_snapshot(node, 300);
-    AUDIT_EVENTUALLY(((void)audit_flush(node->audit), audit_now(node).newest == 300));
+    WAIT_UNTIL(((void)audit_flush(node->audit), audit_now(node).newest == 300));
     audit_node_deliver(node, 500);
     start_with(world, 1, 500);
     audit_connect(world);
-    AUDIT_EVENTUALLY(has_all(node, 500));
+    WAIT_UNTIL(has_all(node, 500));
     expect_eq(audit_now(node).corrupt, 0);
     expect_eq(audit_now(node).gaps_total, 1);
     audit_world_free(world);
@@ -254,7 +254,7 @@ Test(audit_hostile, active_grants_are_not_reported_if_their_end_may_be_in_a_gap)
     start_with(world, 0, 50);
     install_snapshot(node, 100);
     audit_node_deliver(node, 200);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 200);
+    WAIT_UNTIL(audit_now(node).newest == 200);
     audit_job_init(&job, AUDIT_QUERY);
     job.page = 10;
     job.descending = job.in_force = true;
@@ -274,7 +274,7 @@ Test(audit_hostile, records_removed_between_two_pages_are_reported)
     struct audit_job page, timeline;
     const struct grant_id id = chain_grant_id(1);
     start_with(world, 0, EVENTS);
-    AUDIT_EVENTUALLY(n_closed(node) == 9);
+    WAIT_UNTIL(n_closed(node) == 9);
     audit_job_init(&page, AUDIT_QUERY);
     page.page = 100;
     audit_job_init(&timeline, AUDIT_EVIDENCE);
@@ -286,7 +286,7 @@ Test(audit_hostile, records_removed_between_two_pages_are_reported)
     world->keep_ms = 499 * 1000;
     audit_node_start(world, 0, EVENTS);
     audit_set_time(node->audit, AUDIT_TIME_MS + EVENTS * 1000);
-    AUDIT_EVENTUALLY(oldest(node) == 9001 && has_all(node, EVENTS));
+    WAIT_UNTIL(oldest(node) == 9001 && has_all(node, EVENTS));
     audit_node_run_job(node, &page);
     audit_node_run_job(node, &timeline);
     expect_eq(page.error.code, LAPSE_OUT_OF_RANGE);
@@ -306,7 +306,7 @@ Test(audit_hostile, a_caller_limited_to_its_own_records_also_sees_a_gap)
     start_with(world, 0, 1);
     install_snapshot(node, 100);
     audit_node_deliver(node, 200);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 200);
+    WAIT_UNTIL(audit_now(node).newest == 200);
     audit_job_init(&job, AUDIT_QUERY);
     job.page = 10;
     job.viewer = slice_str("user:dev1");
@@ -326,7 +326,7 @@ static struct audit_node *start_without(struct audit_world *world, uint32_t i, s
     start_with(world, i, gap.first - 1);
     install_snapshot(node, gap.last);
     audit_node_deliver(node, last);
-    AUDIT_EVENTUALLY(audit_now(node).newest == last);
+    WAIT_UNTIL(audit_now(node).newest == last);
     return node;
 }
 
@@ -386,10 +386,10 @@ Test(audit_hostile, a_gap_that_no_peer_can_fill_does_not_block_older_gaps)
     struct audit_node *node = start_without(world, 0, (struct revision_range){101, 200}, 300);
     install_snapshot(node, 400);
     audit_node_deliver(node, 500);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 500);
+    WAIT_UNTIL(audit_now(node).newest == 500);
     start_without(world, 1, (struct revision_range){301, 400}, 500);
     audit_connect(world);
-    AUDIT_EVENTUALLY(audit_now(node).revision == 300);
+    WAIT_UNTIL(audit_now(node).revision == 300);
     audit_world_free(world);
 }
 
@@ -398,13 +398,13 @@ Test(audit_hostile, segments_after_a_loss_are_closed_and_retention_removes_the_l
     struct audit_world *world = world_with(3500);
     const struct revision_range lost = {501, 1200};
     struct audit_node *node = start_without(world, 0, lost, 3500);
-    AUDIT_EVENTUALLY(n_closed(node) == 1);
+    WAIT_UNTIL(n_closed(node) == 1);
     declare_lost(node, lost);
     audit_set_keep(node->audit, 0, 1);
-    AUDIT_EVENTUALLY(oldest(node) == 3001 && has_all(node, 3500));
+    WAIT_UNTIL(oldest(node) == 3001 && has_all(node, 3500));
     audit_node_stop(node);
     audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(has_all(node, 3500));
+    WAIT_UNTIL(has_all(node, 3500));
     expect_eq(audit_now(node).corrupt, 0);
     audit_world_free(world);
 }
@@ -419,7 +419,7 @@ Test(audit_hostile, records_that_were_deleted_on_purpose_are_no_gap_of_nodes_tha
     audit_node_deliver(node, 1500);
     audit_set_loss(node->audit, &(struct audit_loss){.deleted_before = 1001});
     audit_set_peers(node->audit, (const uint64_t[]){2, 3}, 2);
-    AUDIT_EVENTUALLY(has_all(node, 1500));
+    WAIT_UNTIL(has_all(node, 1500));
     expect_eq(oldest(node), 1001);
     audit_world_free(world);
 }
@@ -432,12 +432,12 @@ Test(audit_hostile, a_segment_missing_from_the_catalog_is_fetched_again_once)
     struct audit_node *node = &world->nodes[0];
     start_with(world, 0, 3500);
     start_with(world, 1, 3500);
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(n_closed(node) == 3);
     audit_node_stop(node);
     audit_execute(node, AUDIT_CATALOG, "DELETE FROM segments WHERE first = 1001");
     audit_node_start(world, 0, 3500);
     audit_connect(world);
-    AUDIT_EVENTUALLY(audit_now(node).corrupt >= 1 && has_all(node, 3500));
+    WAIT_UNTIL(audit_now(node).corrupt >= 1 && has_all(node, 3500));
     expect_eq(audit_now(node).corrupt, 1);
     expect_eq(audit_count(node), 3500);
     audit_world_free(world);
@@ -450,13 +450,13 @@ Test(audit_hostile, expired_records_are_removed_at_start_and_are_not_corruption)
     struct audit_node *node = &world->nodes[0];
     world->segment_records = SEGMENT;
     start_with(world, 0, EVENTS);
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(n_closed(node) == 3);
     audit_node_stop(node);
     world->keep_ms = 1;
     audit_node_start(world, 0, EVENTS);
     audit_set_time(node->audit, AUDIT_TIME_MS + (EVENTS + 10) * 1000);
-    AUDIT_EVENTUALLY(oldest(node) == 3 * SEGMENT + 1);
-    AUDIT_EVENTUALLY(has_all(node, EVENTS));
+    WAIT_UNTIL(oldest(node) == 3 * SEGMENT + 1);
+    WAIT_UNTIL(has_all(node, EVENTS));
     expect_eq(audit_now(node).corrupt, 0);
     audit_world_free(world);
 }
@@ -468,13 +468,13 @@ Test(audit_hostile, only_the_missing_adjacent_segments_are_fetched_again)
     char command[256];
     start_with(world, 0, 4500);
     start_with(world, 1, 4500);
-    AUDIT_EVENTUALLY(n_closed(node) == 4);
+    WAIT_UNTIL(n_closed(node) == 4);
     audit_node_stop(node);
     (void)snprintf(command, sizeof command, "cd %s/audit && rm 000000001001.db 000000002001.db", node->dir);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, 4500);
     audit_connect(world);
-    AUDIT_EVENTUALLY(audit_now(node).corrupt >= 2 && has_all(node, 4500));
+    WAIT_UNTIL(audit_now(node).corrupt >= 2 && has_all(node, 4500));
     expect_eq(audit_now(node).corrupt, 2);
     expect_eq(audit_count(node), 4500);
     audit_world_free(world);
@@ -488,13 +488,13 @@ static void expect_listed_again(const char *damage)
     struct audit_node *node = &world->nodes[0];
     char command[256];
     start_with(world, 0, 3500);
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(n_closed(node) == 3);
     audit_node_stop(node);
     (void)snprintf(command, sizeof command, "cd %s/audit && %s", node->dir, damage);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(has_all(node, 3500));
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(has_all(node, 3500));
+    WAIT_UNTIL(n_closed(node) == 3);
     expect_eq(audit_count(node), 3500);
     audit_world_free(world);
 }
@@ -518,10 +518,10 @@ static void expect_found_by_reader(const char *table)
     char command[512];
     start_with(world, 0, 3500);
     start_with(world, 1, 3500);
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(n_closed(node) == 3);
     audit_node_stop(node);
     audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE is_verified") == 3);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE is_verified") == 3);
     audit_node_stop(node);
     (void)snprintf(command, sizeof command,
                    "cd %s/audit && yes | dd of=000000001001.db conv=notrunc bs=16384 count=1 iflag=fullblock"
@@ -529,7 +529,7 @@ static void expect_found_by_reader(const char *table)
                    node->dir, table);
     expect_eq(system(command), 0);
     audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(has_all(node, 3500) && audit_head_revision(node->audit) == 3500);
+    WAIT_UNTIL(has_all(node, 3500) && audit_head_revision(node->audit) == 3500);
     audit_connect(world);
     audit_job_init(&job, AUDIT_QUERY);
     job.page = 1000;
@@ -537,7 +537,7 @@ static void expect_found_by_reader(const char *table)
     job.filter.subject = slice_str("user:dev3");
     audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
-    AUDIT_EVENTUALLY(audit_now(node).corrupt == 1 && has_all(node, 3500));
+    WAIT_UNTIL(audit_now(node).corrupt == 1 && has_all(node, 3500));
     job.cursor = 1001;
     audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_OK, "%s", job.error.message);
@@ -564,14 +564,14 @@ Test(audit_hostile, a_segment_without_its_first_records_is_closed_and_removed_li
     audit_node_start(world, 0, 500);
     audit_node_deliver(node, 3500);
     audit_set_peers(node->audit, (const uint64_t[]){2}, 1);
-    AUDIT_EVENTUALLY(has_all(node, 3500));
+    WAIT_UNTIL(has_all(node, 3500));
     expect_eq(oldest(node), 501);
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(n_closed(node) == 3);
     audit_node_stop(node);
     world->keep_ms = 1499 * 1000;
     audit_node_start(world, 0, 3500);
     audit_set_time(node->audit, AUDIT_TIME_MS + 3500 * 1000);
-    AUDIT_EVENTUALLY(oldest(node) == 2001);
+    WAIT_UNTIL(oldest(node) == 2001);
     expect_eq(audit_now(node).corrupt, 0);
     audit_world_free(world);
 }
@@ -584,7 +584,7 @@ Test(audit_hostile, a_leader_whose_clock_is_years_ahead_causes_no_deletion)
     world->keep_ms = years_ms / 2;
     start_with(world, 0, 3500);
     audit_set_time(node->audit, AUDIT_TIME_MS + years_ms);
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(n_closed(node) == 3);
     audit_node_stop(node);
     expect_eq(audit_count(node), 3500);
     audit_world_free(world);
@@ -601,11 +601,11 @@ Test(audit_hostile, unrelated_files_do_not_count_toward_retention)
     expect_eq(system(command), 0);
     world->keep_bytes = 256 * 1024 * 1024;
     start_with(world, 0, 3500);
-    AUDIT_EVENTUALLY(n_closed(node) == 3);
+    WAIT_UNTIL(n_closed(node) == 3);
     audit_node_stop(node);
     audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE is_verified") == 3);
-    AUDIT_EVENTUALLY(has_all(node, 3500) && audit_head_revision(node->audit) == 3500);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE is_verified") == 3);
+    WAIT_UNTIL(has_all(node, 3500) && audit_head_revision(node->audit) == 3500);
     expect_eq(oldest(node), 1);
     audit_world_free(world);
 }
@@ -624,12 +624,12 @@ Test(audit_hostile, an_external_reader_of_a_full_segment_does_not_block_writes)
     int64_t began_us = clock_boot_us();
     for (uint64_t told = 1000; told <= 2900; told += 100) {
         audit_node_deliver(node, told);
-        AUDIT_EVENTUALLY(has_all(node, told));
+        WAIT_UNTIL(has_all(node, told));
     }
     expect_lt(clock_boot_us() - began_us, 10ll * 1000 * 1000, "it waits for the reader");
     expect_eq(n_closed(node), 0);
     expect_eq(sqlite3_close(reader), SQLITE_OK);
-    AUDIT_EVENTUALLY(n_closed(node) == 2);
+    WAIT_UNTIL(n_closed(node) == 2);
     audit_world_free(world);
 }
 

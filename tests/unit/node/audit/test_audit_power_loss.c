@@ -40,7 +40,7 @@ static void run_incarnation(struct audit_world *world, struct shared *shared, bo
         struct audit_status now = audit_now(node);
         atomic_store(&shared->whole, now.revision);
         atomic_fetch_add(&shared->bad, now.corrupt + now.gaps_total);
-        audit_sleep();
+        (void)usleep(1000);
     }
     audit_node_stop(node);
 }
@@ -82,7 +82,7 @@ static void expect_nothing_lost(bool loses_power)
     expect_eq(atomic_load(&shared->bad), 0);
     audit_node_start(world, 1, 0);
     audit_node_deliver(&world->nodes[1], RECORDS);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[1]).revision == RECORDS);
+    WAIT_UNTIL(audit_now(&world->nodes[1]).revision == RECORDS);
     audit_node_stop(&world->nodes[1]);
     char first[65], second[65];
     audit_digest(&world->nodes[0], first);

@@ -20,7 +20,7 @@ static struct audit_world *running_world_with(uint32_t events)
     chain_grow(&world->chain, events);
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], events);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).revision == events);
+    WAIT_UNTIL(audit_now(&world->nodes[0]).revision == events);
     return world;
 }
 
@@ -115,7 +115,7 @@ static struct audit_world *world_of_grants(void)
     add_event(chain, 50, 6, "user:dev1", far);                      /* 22 */
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], chain->n);
-    AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).revision == chain->n);
+    WAIT_UNTIL(audit_now(&world->nodes[0]).revision == chain->n);
     return world;
 }
 
@@ -265,7 +265,7 @@ Test(audit_query, a_gap_is_reported_and_not_skipped)
     audit_replaced(node->audit, &world->chain.places[200]);
     node->told = 200;
     audit_node_deliver(node, 300);
-    AUDIT_EVENTUALLY(audit_now(node).newest == 300);
+    WAIT_UNTIL(audit_now(node).newest == 300);
     audit_node_run_job(node, &job);
     expect_eq(job.error.code, LAPSE_UNAVAILABLE);
     expect(strstr(job.error.message, "is missing records") != NULL);
@@ -328,7 +328,7 @@ Test(audit_query, evidence_has_any_number_of_sessions_and_then_the_end)
     for (uint64_t revision = 0; revision < chain->n;) {
         revision = revision + 10000 < chain->n ? revision + 10000 : chain->n;
         audit_node_deliver(&world->nodes[0], revision);
-        AUDIT_EVENTUALLY(audit_now(&world->nodes[0]).revision == revision);
+        WAIT_UNTIL(audit_now(&world->nodes[0]).revision == revision);
     }
     struct audit_job job;
     audit_job_init(&job, AUDIT_EVIDENCE);
@@ -388,7 +388,7 @@ enum { LONG_LOG_SEGMENTS = 40, LONG_LOG_SEGMENT_RECORDS = 10, LATE_SESSION = 205
 static void await_summaries(const struct audit_node *node, int64_t n)
 {
     for (int64_t i = 1; i <= n; i++) /* Each segment has its own timeout, because closing it needs several syncs. */
-        AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE has_summary") >= i);
+        WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT count(*) FROM segments WHERE has_summary") >= i);
 }
 
 /* Grant 50 is requested and revoked at revisions 2 and 3. A session's end and the receipts are recorded much later. */
@@ -503,9 +503,9 @@ Test(audit_query, the_summaries_of_removed_segments_are_deleted)
     struct audit_world *world = world_with_long_log();
     struct audit_node *node = &world->nodes[0];
     audit_set_keep(node->audit, 0, 1);
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT oldest FROM about") == world->chain.n + 1);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT oldest FROM about") == world->chain.n + 1);
     chain_grow(&world->chain, world->chain.n + LONG_LOG_SEGMENT_RECORDS);
     audit_node_deliver(node, world->chain.n);
-    AUDIT_EVENTUALLY(audit_number(node, AUDIT_CATALOG, "SELECT min(first) FROM summaries") == 321);
+    WAIT_UNTIL(audit_number(node, AUDIT_CATALOG, "SELECT min(first) FROM summaries") == 321);
     audit_world_free(world);
 }

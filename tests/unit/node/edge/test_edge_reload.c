@@ -6,10 +6,7 @@
 #include "node/core/loop.h"
 #include "node/edge/edge_internal.h"
 #include "tests/unit/net/tls_fixture.h"
-
-#define RUN_UNTIL(condition)                                                                                           \
-    while (!(condition))                                                                                               \
-    (void)uv_run(&loop, UV_RUN_ONCE)
+#include "tests/unit/wait.h"
 
 struct client {
     struct grpc_channel *channel; /* NULL once closed. */

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "node/webhooks/hook_deliver.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/wait.h"
 
 /* --- an unresponsive name server ---------------------------------------------------------------------------------- */
 
@@ -300,8 +301,7 @@ Test(hook_deliver, a_hung_receiver_does_not_delay_shutdown)
     (void)snprintf(url, sizeof url, "http://127.0.0.1:%u/hook", receiver.port);
     asker_start(&asker, url, 60000);
     hook_deliver(asker.thread, &asker.delivery);
-    while (receiver.connections == 0)
-        (void)usleep(1000);
+    WAIT_UNTIL(receiver.connections > 0);
     int64_t begin_ms = clock_boot_ms();
     asker_stop(&asker);
     expect_lt(clock_boot_ms() - begin_ms, 30000, "half of its timeout");

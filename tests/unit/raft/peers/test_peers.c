@@ -7,6 +7,7 @@
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
 #include "tests/unit/net/reserved_port.h"
+#include "tests/unit/wait.h"
 
 #define NODES 3
 
@@ -128,10 +129,6 @@ static const struct peers_handler handler = {.on_frame = on_frame,
                                              .members = members_to_tell,
                                              .on_members = on_members,
                                              .on_put_back = on_put_back};
-
-#define RUN_UNTIL(condition)                                                                                           \
-    while (!(condition))                                                                                               \
-    (void)uv_run(&loop, UV_RUN_ONCE)
 
 static void start_as(struct node *node, uint64_t id, const char *certificate, const char *cluster, size_t queue_max)
 {

@@ -23,6 +23,7 @@
 #include "proto/grant/token.h"
 #include "tests/unit/client/fake_guard.h"
 #include "tests/unit/unit.h"
+#include "tests/unit/wait.h"
 
 static struct lapse_guard guard;
 static struct agent_config config;
@@ -310,8 +311,7 @@ Test(agent_http, a_pending_use_blocks_no_other_request)
         send_text(waiting[i], "GET /auth HTTP/1.1\r\nX-Original-URI: /counted\r\nX-Original-Method: GET\r\n");
         send_text(waiting[i], i < 2 ? "X-Forwarded-User: dev1\r\n" END : "X-Forwarded-User: dev2\r\n" END);
     }
-    while (atomic_load(&guard.holding) < 2)
-        (void)usleep(1000);
+    WAIT_UNTIL(atomic_load(&guard.holding) >= 2);
     assert_says(request_auth(ASKED), "HTTP/1.1 200 ");
     guard.hold = false;
     for (size_t i = 0; i < ARRAY_LEN(waiting); i++)
@@ -325,8 +325,7 @@ Test(agent_http, stopping_responds_to_pending_requests)
     grant->uses = 1;
     int fd = connect_to_agent(agent_http_port(http));
     send_text(fd, "GET /auth HTTP/1.1\r\n" ASKED END);
-    while (atomic_load(&guard.holding) < 1)
-        (void)usleep(1000);
+    WAIT_UNTIL(atomic_load(&guard.holding) >= 1);
     teardown();
     (void)read_all(fd);
     http = NULL;
