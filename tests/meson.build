@@ -15,7 +15,7 @@ foreach name, is_enabled : features
   has_all_features = has_all_features and is_enabled
 endforeach
 
-directories = ['integrations', 'pauses', 'next', 'unit', 'fuzz', 'sim']
+directories = ['integrations', 'pauses', 'next', 'sim/system/runtime', 'unit', 'fuzz', 'sim']
 directories += has_core_features ? ['e2e', 'repository', 'releases', 'fault', 'ageing'] : []
 directories += has_all_features ? ['chaos'] : []
 foreach directory : directories

@@ -5,7 +5,7 @@ Runs `meson test`, and distinguishes real failures from those caused by a pause 
 machine-pauses (tests/pauses/) records when the machine was not running. If exactly one test fails, it uses real
 clusters, and the machine paused during it, then that test is retried alone. These failures are never retried:
 
-  - a unit, simulator or fuzz test, because these do not depend on real time, and any test of the suite "quick"
+  - a unit, simulator or fuzz test, whether it runs on virtual or on real time, and any test of the suite "quick"
   - a test of a guarantee: it is named after one (test_G5_...), is listed in tests/guarantees.md, or prints "G5: ..."
     or "G5 broken: ..."
   - a crash or a sanitizer finding

@@ -9,8 +9,14 @@ unit_dep = declare_dependency(dependencies: criterion_dep,
   link_whole: static_library('unit',
   'unit.c',
   'no_certificates.c',
+  'net/reserved_port.c',
   dependencies: criterion_dep),
   link_args: '-Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file')
+# With this dependency, all tests of a program run on virtual time.
+virtual_time_wraps = custom_target('virtual time wraps', input: [list_wraps, 'virtual_time.c'], output: 'wraps.rsp',
+  command: [python, '@INPUT0@', '@OUTPUT@', '@INPUT1@'])
+virtual_time_dep = declare_dependency(sources: ['virtual_time.c', virtual_time_wraps], link_args: '@' + virtual_time_wraps.full_path(),
+  dependencies: runtime_dep)
 virtual_disk = files('../sim/virtual_disk.c')
 break_leases_dep = declare_dependency(sources: files('../sim/break_leases.c'),
   link_args: ['-Wl,--wrap=lease_leader_begin', '-Wl,--wrap=lease_leader_receive', '-Wl,--wrap=lease_leader_flush',
@@ -22,9 +28,8 @@ foreach directory : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client'] 
 endforeach
 # These files take the longest, so they start first. Their order mixes files that wait for timers with files that use the CPU.
 priorities = {}
-foreach file : ['link_near', 'guard', 'guard_exposures', 'audit', 'audit_hostile', 'audit_damage', 'link_budget', 'guard_sessions',
-  'barriers', 'audit_query', 'store_growth', 'revocation_copy', 'exposure_windows', 'point', 'bulk_revocations', 'audit_power_loss',
-  'restore_equivalence', 'audit_heads', 'lease_races', 'client', 'watch', 'guard_moves', 'guard_shares']
+foreach file : ['link_budget', 'audit', 'audit_hostile', 'audit_damage', 'barriers', 'audit_query', 'store_growth', 'exposure_windows',
+  'point', 'bulk_revocations', 'audit_power_loss', 'restore_equivalence', 'audit_heads', 'lease_races', 'guard_threads']
   priorities += {'test_' + file: 100 - priorities.keys().length()}
 endforeach
 foreach name, what : unit_programs

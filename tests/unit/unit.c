@@ -11,7 +11,9 @@
 #include <criterion/internal/ordered-set.h>
 #include <criterion/options.h>
 #include <criterion/stats.h>
+#include <errno.h>
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -183,6 +185,9 @@ static int run_tests(struct criterion_test_set *tests, const char *path)
     set_default_timeouts(tests);
     if (!criterion_run_all_tests(tests) || n_exited_early > 0 || n_torn_down != n_run) {
         fputs("FAILED: see the failures, crashes and warnings above\n", stderr);
+        if (unit_seed != NULL)
+            fprintf(stderr, "replay: LAPSE_SEED=%" PRIu64 " %s%s%s\n", unit_seed(), program_invocation_name,
+                    path != NULL ? " " FILE_OPTION : "", path != NULL ? path : "");
         return EXIT_FAILURE;
     }
     if (n_run == 0) {

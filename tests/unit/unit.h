@@ -22,6 +22,9 @@
 void unit_failed(const char *file, int line, const char *what, const char *format, ...)
     __attribute__((noreturn, format(printf, 4, 5)));
 
+/* Returns the seed of a program that runs on virtual time (virtual_time.c). Other programs do not define it. */
+uint64_t unit_seed(void) __attribute__((weak));
+
 /* Skips the test, with a reason in printf format. The program then exits with 77 unless another test fails. */
 #define unit_skip(...) cr_skip_test(__VA_ARGS__)
 

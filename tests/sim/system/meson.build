@@ -1,10 +1,5 @@
 # The whole-system simulation: world.h.
 system_sources = files(
-  'runtime/loop.c',
-  'runtime/network.c',
-  'runtime/platform.c',
-  'runtime/scheduler.c',
-  'runtime/threads.c',
   'burst.c',
   'burst_table.c',
   'busy_loops.c',
@@ -33,16 +28,13 @@ system_sources = files(
   'workload.c',
   '../break_leases.c',
 )
-system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
+system_wraps = custom_target('system simulation wraps', input: [list_wraps, system_sources], output: 'wraps.rsp',
   command: [python, '@INPUT0@', '@OUTPUT@', system_sources])
-system_sim = executable('lapse-system-sim', system_sources, files(
-  '../events.c',
-  '../virtual_disk.c',
-), sim_commit,
+system_sim = executable('lapse-system-sim', system_sources, sim_commit,
   objects: lapsed.extract_all_objects(recursive: false),
   c_args: '-Wno-unused-parameter', # Replacements and callbacks have given signatures.
   link_args: '@' + system_wraps.full_path(), link_depends: system_wraps,
-  implicit_include_directories: false, dependencies: [node_dep, client_dep])
+  implicit_include_directories: false, dependencies: runtime_dep)
 quick += system_sim
 checked += system_sim
 

@@ -1,8 +1,7 @@
-# These tests use real sockets, and generate their certificates at run time.
+unit_programs += {'grpc': [files('grpc/test_grpc.c', 'grpc/test_grpc_hostile.c') + echo_service + stream_pair, virtual_time_dep]}
+# The following tests use real sockets, and generate their certificates at run time.
 unit_programs += {
   'net': [files(
-    'grpc/test_grpc.c',
-    'grpc/test_grpc_hostile.c',
     'pki/test_pki.c',
     'pki/test_recovery_key.c',
     'test_connection_limiter.c',
@@ -10,7 +9,7 @@ unit_programs += {
     'test_proxy_protocol.c',
     'test_tcp_stream.c',
     'tls/test_tls_watch.c',
-  ) + echo_service + stream_pair, proto_dep],
+  ), proto_dep],
   'tls': [files(
     'tls/test_revocations.c',
     'tls/test_tls.c',

@@ -324,13 +324,13 @@ static void run_watchers(struct loop *loop, uv_handle_type type)
 
 /* Waits for I/O or the next timer, and runs the I/O callbacks. Even a poll that does not wait takes some virtual time,
  * because a busy loop would otherwise stop the clock. */
-static void poll_for_io(uv_loop_t *uv)
+static void poll_for_io(uv_loop_t *uv, bool may_wait)
 {
     struct loop *loop = get_loop(uv);
     const struct handle *timer = TAILQ_FIRST(&loop->timers);
     const uint64_t began_ns = uv_hrtime();
     int64_t deadline_us = FOREVER;
-    if (loop->n_ready > 0 || loop->n_idle > 0 || loop->n_active == 0 || !TAILQ_EMPTY(&loop->closing))
+    if (!may_wait || loop->n_ready > 0 || loop->n_idle > 0 || loop->n_active == 0 || !TAILQ_EMPTY(&loop->closing))
         deadline_us = 0;
     else if (timer != NULL)
         deadline_us = host_true_time_us(process_current()->host, (int64_t)timer->due_ms * MILLISECOND);
@@ -359,20 +359,29 @@ static void run_close_callbacks(struct loop *loop)
     }
 }
 
+static bool is_alive(const struct loop *loop)
+{
+    return loop->n_active > 0 || !TAILQ_EMPTY(&loop->closing);
+}
+
 int uv_run(uv_loop_t *uv, uv_run_mode mode)
 {
     struct loop *loop = get_loop(uv);
-    CHECK(mode == UV_RUN_DEFAULT);
-    while (loop->n_active > 0 || !TAILQ_EMPTY(&loop->closing)) {
+    while (is_alive(loop)) {
         uv_update_time(uv);
         run_timers(loop);
+        const bool may_wait = mode == UV_RUN_DEFAULT || (mode == UV_RUN_ONCE && loop->n_idle == 0);
         run_watchers(loop, UV_IDLE);
         run_watchers(loop, UV_PREPARE);
-        poll_for_io(uv);
+        poll_for_io(uv, may_wait);
         run_watchers(loop, UV_CHECK);
         run_close_callbacks(loop);
+        if (mode == UV_RUN_ONCE)
+            run_timers(loop);
+        if (mode != UV_RUN_DEFAULT)
+            break;
     }
-    return 0;
+    return is_alive(loop);
 }
 
 int uv_thread_create(uv_thread_t *id, uv_thread_cb run, void *arg)

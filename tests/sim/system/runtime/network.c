@@ -25,6 +25,7 @@
 
 struct tls_identity {
     struct stream_peer peer; /* The identity that the other end of a connection receives. */
+    uint32_t refs;
 };
 
 struct tls_listener {
@@ -32,7 +33,7 @@ struct tls_listener {
     struct process *process;
     uv_loop_t *loop;
     uint16_t port;
-    const struct tls_identity *identity;
+    struct stream_peer peer; /* The identity that the other end receives. */
     struct tls_options options;
     tls_accept_cb accept;
     void (*closed)(void *arg);
@@ -50,7 +51,7 @@ struct socket {
     struct process *process;
     uv_loop_t *loop;
     struct loop_io io;
-    const struct tls_identity *identity;
+    struct stream_peer peer; /* The identity that the other end receives. */
     struct tls_options options;
     struct tls_listener *listener; /* NULL at the client. */
     struct host *remote_host;
@@ -441,7 +442,7 @@ static void receive_handshake(struct socket *socket)
         queue_bytes(socket, slice_str("H"));
     if (socket->listener != NULL && socket->handshake_bytes == 1)
         return;
-    struct stream_peer peer = socket->remote->identity->peer;
+    struct stream_peer peer = socket->remote->peer;
     strcpy(peer.address, socket->remote_host->name);
     socket->state = SOCKET_OPEN;
     socket->stream.turns = find_turns(socket);
@@ -485,6 +486,7 @@ static void run_socket_io(struct loop_io *io)
     loop_count_socket(socket->loop, -1);
     if (stream->handler.on_close != NULL)
         stream->handler.on_close(stream, &socket->error);
+    stream->owner = socket->options.arg = NULL; /* A socket is never freed, and must not hide a leak of its owner. */
 }
 
 /* --- Connecting --------------------------------------------------------------------------------------------------- */
@@ -497,8 +499,8 @@ static void expire_state(void *arg, uint64_t state)
 }
 
 /* Creates a socket of the current process. */
-static struct socket *create_socket(uv_loop_t *loop, const struct tls_identity *identity,
-                                    const struct tls_options *options, struct host *remote_host)
+static struct socket *create_socket(uv_loop_t *loop, const struct stream_peer *peer, const struct tls_options *options,
+                                    struct host *remote_host)
 {
     static const struct stream_ops ops = {write_stream, count_pending, pause_reading, close_stream, NULL};
     struct socket *socket = mem_alloc(sizeof *socket);
@@ -507,7 +509,7 @@ static struct socket *create_socket(uv_loop_t *loop, const struct tls_identity *
                               .process = process_current(),
                               .loop = loop,
                               .io.run = run_socket_io,
-                              .identity = identity,
+                              .peer = *peer,
                               .options = *options,
                               .remote_host = remote_host};
     socket->options.handshake_timeout_ms = options->handshake_timeout_ms != 0 ? options->handshake_timeout_ms : 5000;
@@ -555,7 +557,7 @@ static void complete_connect(void *arg, uint64_t tag)
         return;
     }
     struct process *previous = process_enter(listener->process);
-    struct socket *server = create_socket(listener->loop, listener->identity, &listener->options, host);
+    struct socket *server = create_socket(listener->loop, &listener->peer, &listener->options, host);
     process_leave(previous);
     server->listener = listener;
     server->remote = client;
@@ -582,7 +584,7 @@ lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const
 {
     struct host *to = host_find(host);
     CHECK(to != NULL);
-    struct socket *socket = create_socket(loop, identity, options, to);
+    struct socket *socket = create_socket(loop, &identity->peer, options, to);
     socket->remote_port = port;
     stream_set_handler(&socket->stream, handler, owner);
     send_syn(socket, 0);
@@ -599,6 +601,11 @@ bool tls_stream_was_refused(const struct stream *stream)
 int tls_stream_socket(const struct stream *stream)
 {
     return CONTAINER_OF(stream, struct socket, stream)->fd;
+}
+
+uint16_t network_remote_port(int fd)
+{
+    return network.sockets[fd]->remote_port;
 }
 
 bool tls_stream_is_caught_up(const struct stream *stream)
@@ -647,7 +654,7 @@ lapse_result tls_listen(uv_loop_t *loop, const char *host, uint16_t port, enum t
     *listener = (struct tls_listener){.process = process_current(),
                                       .loop = loop,
                                       .port = port,
-                                      .identity = identity,
+                                      .peer = identity->peer,
                                       .options = *options,
                                       .accept = accept,
                                       .arg = arg,
@@ -671,11 +678,12 @@ void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg)
     loop_post(listener->loop, &listener->close_io);
 }
 
-/* --- Identities: they are immutable, never freed, and valid throughout the run ------------------------------------ */
+/* --- Identities: they are immutable, and valid throughout the run ------------------------------------------------- */
 
 lapse_result tls_identity_load(const struct tls_files *files, struct tls_identity **identity, struct lapse_error *error)
 {
     *identity = mem_calloc(1, sizeof **identity);
+    (*identity)->refs = 1;
     struct stream_peer *peer = &(*identity)->peer;
     CHECK(slice_to_cstr(slice_str(files->certificate), peer->principal, sizeof peer->principal));
     peer->validity = tls_identity_validity(*identity);
@@ -705,11 +713,16 @@ const char *tls_identity_principal(const struct tls_identity *identity)
 
 struct tls_identity *tls_identity_ref(struct tls_identity *identity)
 {
+    identity->refs++;
     return identity;
 }
+
 void tls_identity_unref(struct tls_identity *identity)
 {
+    if (identity != NULL && --identity->refs == 0)
+        free(identity);
 }
+
 const char *tls_identity_domain(const struct tls_identity *identity)
 {
     return TRUST_DOMAIN;

@@ -28,6 +28,8 @@ struct route *network_route(const struct host *from, const struct host *to);
 bool network_is_open(const struct host *from, const struct host *to);
 /* Returns the round trip that the distance and the routes add between two hosts. */
 int64_t network_round_trip_us(const struct host *a, const struct host *b);
+/* Returns the port to which a client's socket connects. `fd` comes from tls_stream_socket. */
+uint16_t network_remote_port(int fd);
 /* Sets the one-way latency between different regions. */
 void network_set_distance(int64_t distance_us);
 /* Sets the largest number of bytes that arrive together. Must be called before the first connection. */

@@ -36,6 +36,7 @@ struct thread {
     bool was_signalled, has_returned;
     int critical_sections;
     struct thread_queue joiners;
+    SLIST_ENTRY(thread) all;
 };
 
 struct process_cleanup {
@@ -58,6 +59,7 @@ static struct {
     size_t stack_bytes;
     struct thread *thread;
     struct process *process;
+    SLIST_HEAD(, thread) threads; /* Threads are never freed. This list keeps them out of the leak check's report. */
 
     struct host hosts[HOSTS_MAX];
     uint32_t n_hosts;
@@ -92,6 +94,7 @@ void sim_run(void)
         sim.now_us = event.at_us;
         event.run(event.arg, event.tag);
     }
+    sim.is_stopped = false;
 }
 
 void sim_stop(void)
@@ -380,6 +383,7 @@ struct thread *thread_spawn(void (*run)(void *arg), void *arg)
     thread->process = sim.process;
     thread->run = run;
     thread->arg = arg;
+    SLIST_INSERT_HEAD(&sim.threads, thread, all);
     thread->stack =
         mmap(NULL, STACK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
     CHECK(thread->stack != MAP_FAILED && mprotect(thread->stack, GUARD_PAGE_BYTES, PROT_NONE) == 0);

@@ -6,7 +6,7 @@
  * disk I/O (platform.c), and may be preempted before it acquires a mutex. Code between two such places takes no virtual
  * time. All choices come from one generator, so a run is a function of its seed.
  *
- * A run owns its real process (main.c forks one for each seed). Therefore this state is global, and the memory of a
+ * A run owns its real process (one for each seed or unit test). Therefore this state is global, and the memory of a
  * killed process is never freed. Times are microseconds of true time unless a name or a comment says otherwise. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_RUNTIME_SCHEDULER_H
 #define LAPSE_TESTS_SIM_SYSTEM_RUNTIME_SCHEDULER_H
@@ -55,7 +55,7 @@ struct process {
 
 /* Initializes the scheduler. With `trace_fd` >= 0, sim_trace writes to that descriptor. */
 void sim_init(uint64_t seed, int trace_fd);
-/* Processes events until a thread calls sim_stop. */
+/* Processes events until a thread calls sim_stop. Another call continues the run. */
 void sim_run(void);
 void sim_stop(void);
 int64_t sim_now_us(void);

@@ -15,6 +15,9 @@
 #include "tests/unit/unit.h"
 #include "tests/unit/wait.h"
 
+/* The pause in a loop that checks access around a deadline. Virtual time passes only while all threads are blocked. */
+#define CHECK_INTERVAL_US 10
+
 /* Values recorded by the callbacks. */
 struct seen {
     pthread_mutex_t lock;

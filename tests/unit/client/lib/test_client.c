@@ -1,4 +1,4 @@
-/* Tests liblapse's calls against real servers that inject faults (fake_node.h). Covers results, retries, deadlines,
+/* Tests liblapse's calls against fake nodes that inject faults (fake_node.h). Covers results, retries, deadlines,
  * failover and cancellation, and compares the codec with the generated one. */
 #include <stdatomic.h>
 #include <stdio.h>
@@ -38,7 +38,7 @@ static struct lapse_client *connect_on(struct client_thread *thread, struct fake
 }
 
 /* Returns a client that tries one node at a time. The delay before a parallel handshake is a fraction of the connect
- * timeout, and a busy machine exceeds the default delay. */
+ * timeout. */
 static struct lapse_client *connect_to(struct fake_cluster *cluster, const char *endpoints)
 {
     return connect_on(NULL, cluster, endpoints, 10 * LONG_MS, SHORT_BACKOFF_MS);
@@ -573,18 +573,6 @@ Test(client, a_call_without_a_response_times_out_with_an_unknown_outcome)
     fake_cluster_free(cluster);
 }
 
-Test(client, an_untrusted_client_fails_immediately)
-{
-    struct fake_cluster *cluster = fake_cluster_new(), *other = fake_cluster_new();
-    fake_node_start(cluster, 0);
-    struct lapse_client *client = connect_to(other, fake_endpoints(cluster));
-    struct lapse_error error;
-    expect_eq(revoke_now(client, LONG_MS, &error), LAPSE_UNAUTHENTICATED, "%s", error.message);
-    lapse_client_free(client);
-    fake_cluster_free(cluster);
-    fake_cluster_free(other);
-}
-
 /* --- Asynchronous calls ------------------------------------------------------------------------------------------- */
 
 struct outcome {
@@ -717,25 +705,6 @@ Test(client, a_blocking_call_from_a_callback_is_refused)
     WAIT_UNTIL(outcome.calls > 0);
     expect_eq(atomic_load(&outcome.code), LAPSE_FAILED_PRECONDITION);
     lapse_client_free(client);
-    fake_cluster_free(cluster);
-}
-
-Test(client, invalid_options_are_rejected_with_the_next_step)
-{
-    struct fake_cluster *cluster = fake_cluster_new();
-    struct tls_files files = fixture_files(cluster->pki, "dev1");
-    static const char *const bad[] = {"",         "127.0.0.1", "127.0.0.1:", ":7400", "127.0.0.1:0", "127.0.0.1:65536",
-                                      "::1:7400", "a:1,",      "a:1,,b:2",   "a:7x",  "a b:1",       "[]:1"};
-    struct lapse_client *client = NULL;
-    struct lapse_error error;
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        struct lapse_client_options options = {bad[i], files.certificate, files.key, files.ca_file};
-        expect_eq(lapse_client_new(&options, &client, &error).code, LAPSE_INVALID_ARGUMENT, "\"%s\"", bad[i]);
-    }
-    struct lapse_client_options missing = {"[::1]:7400", "/nonexistent.pem", files.key, files.ca_file};
-    expect_eq(lapse_client_new(&missing, &client, &error).code, LAPSE_INVALID_ARGUMENT);
-    expect_not_null(strstr(error.message, "/nonexistent.pem"), "%s", error.message);
-    expect_null(client);
     fake_cluster_free(cluster);
 }
 

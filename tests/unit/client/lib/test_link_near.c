@@ -1,11 +1,8 @@
-/* Tests which node a client selects and when it switches (client/lib/link_near.c). This file replaces the kernel's
- * round-trip measurement. tests/fault/test_distances.py uses the real one. */
-#include <netinet/in.h>
-#include <poll.h>
-
-#include "base/clock.h"
+/* Tests which node a client selects and when it switches (client/lib/link_near.c). This file replaces the round-trip
+ * measurement. tests/fault/test_distances.py uses the kernel's. */
 #include "client/lib/api.h"
-#include "net/round_trip.h"
+#include "tests/sim/system/runtime/network.h"
+#include "tests/sim/system/runtime/wrap.h"
 #include "tests/unit/client/lib/fake_node.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
@@ -14,16 +11,14 @@
 /* Long enough for these clients to search for a nearer node several times, and to test one such node before they
  * switch. */
 #define SURVEYS_US 2000000
-/* With this connect timeout, a busy machine causes no parallel handshake, which starts after a hundredth of it. */
+/* With this connect timeout, no parallel handshake starts during a test, because its delay is a hundredth of it. */
 #define ONE_HANDSHAKE_MS 600000
 
 static _Atomic int64_t trips_us[65536]; /* Indexed by port. */
 
-int64_t round_trip_us(int fd)
+WRAP(int64_t, round_trip_us, (int fd))
 {
-    struct sockaddr_in peer;
-    socklen_t len = sizeof peer;
-    return getpeername(fd, (struct sockaddr *)&peer, &len) == 0 ? trips_us[ntohs(peer.sin_port)] : 0;
+    return __real_round_trip_us(fd) != 0 ? trips_us[network_remote_port(fd)] : 0;
 }
 
 struct site {
@@ -63,7 +58,7 @@ static struct lapse_client *connect_with_timeout(const struct site *site, uint32
                                                  .key = files.key,
                                                  .ca_file = files.ca_file,
                                                  .connect_timeout_ms = connect_timeout_ms,
-                                                 /* Long timeouts keep the connections open on a busy machine. */
+                                                 /* Long timeouts keep the connections to frozen nodes open. */
                                                  .keepalive_ms = 60000,
                                                  .backoff_min_ms = 5,
                                                  .backoff_max_ms = 10};
@@ -235,74 +230,53 @@ Test(link_near, a_client_does_not_move_during_a_backup)
     fake_cluster_free(site.cluster);
 }
 
-/* An address without a host. The kernel drops each SYN, because the listener's queue is full. */
-struct black_hole {
-    int listener, filler;
-    char endpoint[32];
-};
-
-static struct black_hole black_hole_open(void)
-{
-    struct black_hole hole = {socket(AF_INET, SOCK_STREAM, 0), socket(AF_INET, SOCK_STREAM, 0)};
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof address;
-    expect(bind(hole.listener, (struct sockaddr *)&address, len) == 0 && listen(hole.listener, 0) == 0);
-    expect_eq(getsockname(hole.listener, (struct sockaddr *)&address, &len), 0);
-    expect_eq(connect(hole.filler, (struct sockaddr *)&address, len), 0);
-    expect_eq(poll(&(struct pollfd){.fd = hole.listener, .events = POLLIN}, 1, -1), 1);
-    (void)snprintf(hole.endpoint, sizeof hole.endpoint, "127.0.0.1:%u", ntohs(address.sin_port));
-    return hole;
-}
+#define BLACK_HOLE_HOST "192.0.2.1"
+#define BLACK_HOLE BLACK_HOLE_HOST ":7400" /* An address that drops all packets. */
 
 /* A failed connection attempt is reported as "ENDPOINT: REASON". At an address that drops all packets, the reason can
  * only be a timeout. */
 static void expect_no_timeout(void *arg, const struct lapse_watch_status *status)
 {
-    const struct black_hole *hole = arg;
-    const char *found = strstr(status->message, hole->endpoint);
-    expect(found == NULL || found[strlen(hole->endpoint)] != ':', "%s", status->message);
+    (void)arg;
+    expect_null(strstr(status->message, BLACK_HOLE ":"), "%s", status->message);
 }
 
 /* Makes the first `n` nodes reject a watch, as during an election. The client must keep retrying at each of them, and
- * must never wait for a timeout at the black hole. Frees the site and the hole. */
-static void expect_retries(struct site *site, int n, struct black_hole *hole)
+ * must never wait for a timeout at the black hole. Frees the site. */
+static void expect_retries(struct site *site, int n)
 {
+    host_new(BLACK_HOLE_HOST, 0)->is_powered_off = true;
     struct lapse_client *client = client_of(site);
     struct lapse_watch *watch;
     for (int i = 0; i < n; i++)
         fake_node_set_mode(site->nodes[i], FAKE_UNAVAILABLE);
     expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){0},
-                                         &(struct lapse_watch_callbacks){.on_status = expect_no_timeout}, hole, &watch,
+                                         &(struct lapse_watch_callbacks){.on_status = expect_no_timeout}, NULL, &watch,
                                          NULL)));
-    const int64_t until_ms = clock_boot_ms() + 120000;
     for (int i = 0; i < n; i++)
-        for (; fake_node_calls(site->nodes[i]) < 5; usleep(1000))
-            expect(clock_boot_ms() < until_ms, "node %d has received %u calls", i, fake_node_calls(site->nodes[i]));
+        WAIT_UNTIL(fake_node_calls(site->nodes[i]) >= 5);
     lapse_watch_stop(watch);
     lapse_client_free(client);
     fake_cluster_free(site->cluster);
-    expect(close(hole->filler) == 0 && close(hole->listener) == 0);
 }
 
 Test(link_near, a_seed_without_a_host_costs_no_timeout_and_keeps_no_member_from_being_retried)
 {
     struct site site = site_new(NEAR_US, FAR_US, FAR_US);
-    struct black_hole hole = black_hole_open();
     char(*advertised)[32] = site.cluster->advertised;
     for (int i = 0; i < 2; i++)
         (void)snprintf(advertised[i], sizeof advertised[i], "127.0.0.1:%u", site.ports[i]);
-    (void)snprintf(site.endpoints, sizeof site.endpoints, "%s,%s,%s", advertised[0], advertised[1], hole.endpoint);
-    expect_retries(&site, 2, &hole);
+    (void)snprintf(site.endpoints, sizeof site.endpoints, "%s,%s,%s", advertised[0], advertised[1], BLACK_HOLE);
+    expect_retries(&site, 2);
 }
 
 Test(link_near, an_unreachable_advertised_address_does_not_delay_the_retry_at_a_load_balancer)
 {
     struct site site = site_new(NEAR_US, NEAR_US, NEAR_US);
-    struct black_hole hole = black_hole_open();
     (void)snprintf(site.endpoints, sizeof site.endpoints, "127.0.0.1:%u", site.ports[0]);
     strcpy(site.cluster->advertised[0], "127.0.0.1:1");
-    strcpy(site.cluster->advertised[1], hole.endpoint);
-    expect_retries(&site, 1, &hole);
+    strcpy(site.cluster->advertised[1], BLACK_HOLE);
+    expect_retries(&site, 1);
 }
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)

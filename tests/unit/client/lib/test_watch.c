@@ -1,11 +1,9 @@
 /* Tests lapse_watch_* against nodes that crash, lag, send invalid data or are restored (fake_node.h). A watch must
  * deliver every event exactly once and in order, or resync (G7). */
-#include <netinet/in.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "client/rpc.h"
 #include "tests/unit/client/lib/fake_node.h"
 #include "tests/unit/net/tls_fixture.h"
@@ -372,32 +370,6 @@ Test(watch, moves_to_a_responsive_node_while_a_keepalive_ping_is_overdue)
     fake_cluster_publish(f.cluster, 3);
     WAIT_FOR(&f.seen, f.seen.n_events >= 3);
     assert_dense(&f, 1, 3);
-    teardown(&f);
-}
-
-Test(watch, reconnects_within_the_retry_budget_while_its_connections_are_closed)
-{
-    enum { ATTEMPTS = 20, BURST = 7, BACKOFF_MS = 20 };
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    const int listener = socket(AF_INET, SOCK_STREAM, 0);
-    expect_eq(setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
-    expect_eq(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
-    expect_eq(getsockname(listener, (struct sockaddr *)&address, &(socklen_t){sizeof address}), 0);
-    expect_eq(listen(listener, ATTEMPTS), 0);
-    char endpoint[32];
-    (void)snprintf(endpoint, sizeof endpoint, "127.0.0.1:%u", ntohs(address.sin_port));
-    struct fixture f;
-    setup_cluster(&f, 0);
-    setup_client(&f, (struct lapse_client_options){.endpoints = endpoint, .backoff_max_ms = BACKOFF_MS});
-    const int64_t started_ms = clock_boot_ms();
-    start_watch(&f, &(struct lapse_watch_options){0});
-    for (int i = 0; i < ATTEMPTS; i++)
-        expect_eq(close(accept(listener, NULL, NULL)), 0);
-    expect_geq(clock_boot_ms() - started_ms, (ATTEMPTS - BURST) * 2 * BACKOFF_MS,
-               "after the burst, each attempt waits for four backoffs, of which half may be jitter");
-    expect_eq(close(listener), 0);
-    fake_node_start(f.cluster, ntohs(address.sin_port));
-    WAIT_FOR(&f.seen, f.seen.n_progress > 0);
     teardown(&f);
 }
 

@@ -575,14 +575,13 @@ Test(grpc_hostile, a_partial_message_on_a_stream_times_out)
 
 Test(grpc_hostile, a_stream_may_be_silent_between_its_messages)
 {
-    const struct timespec nap = {.tv_nsec = 100 * 1000 * 1000};
     begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
     send_preface();
     raw_headers(&raw, END_HEADERS, 1, chat_fields);
     raw_message(&raw, 0, 1, 0, 5, "whole");
     while (atomic_load(&echo_calls_open) == 0)
         run_loop();
-    CHECK(nanosleep(&nap, NULL) == 0);
+    uv_sleep(100);
     for (int i = 0; i < 3; i++)
         run_loop();
     expect_alive(3);

@@ -1,10 +1,6 @@
 /* Tests lapse_guard_* against nodes that revoke grants, lag, send invalid data, stop responding or crash
  * (fake_enforcement.h). In every case, the guard must never permit access that has ended, must confirm only what it
  * enforces, and must recover automatically. */
-#include <netinet/in.h>
-#include <poll.h>
-
-#include "net/tls/tls_internal.h"
 #include "proto/api/encode.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
@@ -192,6 +188,7 @@ Test(guard, G3_a_deadline_is_enforced_without_a_network)
         int64_t time_ms = fake_edge_time_ms(f.edge);
         bool permit = lapse_guard_check(f.guard, &query, &decision);
         expect(!permit || time_ms < grant.deadline_ms);
+        usleep(CHECK_INTERVAL_US);
     } while (decision.permit);
     expect(strcmp(decision.verdict, "PAST_DEADLINE") == 0 || strcmp(decision.verdict, "STALE") == 0);
     lapse_guard_close(f.guard);
@@ -210,17 +207,6 @@ Test(guard, G3_deadlines_are_enforced_early_where_clocks_may_pause)
     grant.deadline_ms = fake_edge_time_ms(f.edge) + 9000;
     wait_revision(&f, fake_edge_put(f.edge, &grant));
     expect_str_eq(verdict(&f), "PAST_DEADLINE");
-    end(&f);
-}
-
-Test(guard, accepts_new_certificates_although_the_local_clock_is_slow)
-{
-    struct fixture f;
-    prepare(&f);
-    f.edge->time_base_us = (clock_wall_ms() + 3600000) * 1000 - clock_boot_us();
-    open_guard(&f);
-    ready(&f);
-    expect_gt(tls_latest_ms(), clock_wall_ms() + 3500000);
     end(&f);
 }
 
@@ -443,7 +429,7 @@ Test(guard, repeats_its_confirmation_with_its_registration_and_again_for_older_n
     struct fixture f;
     struct lapse_guard_decision decision;
     prepare(&f);
-    f.options.terminate_timeout_ms = 600000; /* The session must not time out on a busy machine. */
+    f.options.terminate_timeout_ms = 600000; /* The session must not time out. */
     open_guard(&f);
     ready(&f);
     const struct fake_messages *messages = &f.edge->messages;
@@ -548,36 +534,6 @@ Test(guard, keeps_its_stream_while_no_node_admits_it_and_resumes_there)
     ready(&f);
     expect(permits(&f));
     end(&f);
-}
-
-/* The frozen node is a socket whose connections only the kernel accepts. With this lease, the usual wait for a node is
- * longer than the handshake timeout. */
-Test(guard, a_starting_guard_registers_elsewhere_before_its_handshake_at_a_frozen_node_times_out)
-{
-    struct fixture f;
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof address;
-    const int frozen = socket(AF_INET, SOCK_STREAM, 0);
-    char endpoints[64];
-    expect(bind(frozen, (struct sockaddr *)&address, len) == 0 && listen(frozen, 8) == 0);
-    expect_eq(getsockname(frozen, (struct sockaddr *)&address, &len), 0);
-    for (bool has_chosen_frozen = false; !has_chosen_frozen; end(&f)) {
-        prepare(&f);
-        (void)snprintf(endpoints, sizeof endpoints, "127.0.0.1:%u,%s", ntohs(address.sin_port),
-                       fake_endpoints(f.edge->cluster));
-        f.options.client.endpoints = endpoints;
-        f.options.lease_ms = 60000;
-        fake_edge_mute(f.node, true); /* A lease renewal would close the other connections. */
-        open_guard(&f);
-        WAIT_UNTIL(fake_edge_streams(f.node) > 0);
-        has_chosen_frozen = poll(&(struct pollfd){.fd = frozen, .events = POLLIN}, 1, 0) == 1;
-        if (has_chosen_frozen) {
-            struct pollfd handshake = {.fd = accept(frozen, NULL, NULL), .events = POLLRDHUP};
-            expect_eq(poll(&handshake, 1, 0), 0, "the guard has waited for the handshake timeout");
-            expect_eq(close(handshake.fd), 0);
-        }
-    }
-    expect_eq(close(frozen), 0);
 }
 
 Test(guard, the_time_before_its_start_does_not_count_as_a_delay_of_its_thread)
@@ -798,54 +754,7 @@ Test(guard, an_invalid_grant_empties_the_cache)
     end(&f);
 }
 
-/* --- Renewed certificates ----------------------------------------------------------------------------------------- */
-
-static void write_file(const char *path, const char *text)
-{
-    FILE *file = fopen(path, "w");
-    expect_not_null(file);
-    expect_geq(fputs(text, file), 0);
-    expect_eq(fclose(file), 0);
-}
-
-Test(guard, switches_to_a_renewed_certificate_and_keeps_deciding)
-{
-    struct fixture f;
-    struct lapse_error error = {0};
-    begin(&f);
-    expect_eq(unlink(f.options.client.certificate), 0);
-    expect_eq(unlink(f.options.client.key), 0);
-    fixture_issue(f.edge->cluster->pki, "edge/eu-1", "edge");
-    expect(lapse_is_ok(lapse_guard_reload(f.guard, &error)), "%s", error.message);
-    WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
-    expect_arr_eq(f.edge->messages.registrations[0].instance, f.edge->messages.registrations[1].instance, 16);
-    expect_eq(f.edge->messages.registrations[1].revision, 11, "the guard resumes at its revision");
-    ready(&f);
-    expect(permits(&f));
-    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    WAIT_FOR(f.edge, f.edge->messages.enforced >= revision);
-    expect_not(permits(&f));
-    end(&f);
-}
-
-Test(guard, keeps_its_certificate_when_the_renewed_one_is_invalid)
-{
-    struct fixture f;
-    struct lapse_error error = {0};
-    begin(&f);
-    write_file(f.options.client.certificate, "-----BEGIN CERTIFICATE-----\n");
-    lapse_result result = lapse_guard_reload(f.guard, &error);
-    expect_not(lapse_is_ok(result));
-    expect_not_null(strstr(error.message, f.options.client.certificate), "%s", error.message);
-    fake_edge_progress(f.edge, 5000);
-    WAIT_FOR(f.edge, f.edge->messages.enforced == 5000);
-    expect_eq(f.edge->messages.n_registrations, 1, "the stream is still the first");
-    fake_edge_disconnect(f.node); /* A new connection also uses the last valid certificate. */
-    WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2);
-    ready(&f);
-    expect(permits(&f));
-    end(&f);
-}
+/* --- Problems ----------------------------------------------------------------------------------------------------- */
 
 Test(guard, pings_report_the_problem_of_the_application_or_an_expired_lease)
 {

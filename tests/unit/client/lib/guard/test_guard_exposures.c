@@ -963,7 +963,7 @@ Test(guard_exposures, G5_a_guard_does_not_deregister_if_a_session_has_moved_to_a
     WAIT_FOR(f.edge, f.edge->messages.report.n_open_grants == 1);
     (void)fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_COMPLETED});
     expect_eq(pthread_join(closer, NULL), 0);
-    /* On a slow machine, the guard may close before it has received the event. */
+    /* The guard may close before it has received the event. */
     expect(f.edge->messages.n_goodbyes == 0 || f.seen.n_moves == 0);
     end(&f);
 }
@@ -973,6 +973,7 @@ Test(guard_exposures, closing_does_not_wait_if_there_is_nothing_to_report)
     struct fixture f;
     begin_point(&f, 60000);
     fake_node_stop(f.node);
+    WAIT_UNTIL(status_of(&f).reconnects == 1); /* A guard that is still connected sends a last batch of uses. */
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);
     open_guard(&f); /* This guard never reaches a node. */
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);

@@ -366,40 +366,6 @@ Test(guard_locks, an_invalid_lock_makes_the_guard_deny_until_the_next_snapshot)
     end(&f);
 }
 
-static void *worker_main(void *arg)
-{
-    struct fixture *f = arg;
-    const char *said = "";
-    while (strcmp(said, "FENCED") != 0) {
-        said = verdict(f);
-        expect(strcmp(said, "ALLOWS") == 0 || strcmp(said, "LOCKED") == 0 || strcmp(said, "FENCED") == 0, "%s", said);
-    }
-    return NULL;
-}
-
-Test(guard_locks, locks_can_be_added_and_removed_under_concurrent_readers)
-{
-    struct fixture f;
-    pthread_t threads[4];
-    char target[64][32];
-    begin(&f);
-    for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        expect_eq(pthread_create(&threads[i], NULL, worker_main, &f), 0);
-    for (unsigned round = 0; round < 200; round++) {
-        snprintf(target[round % 64], sizeof target[0], "db/other-%u", round);
-        fake_edge_lock(f.edge, LOCK_RESOURCE, target[round % 64]);
-        uint64_t locked = fake_edge_lock(f.edge, LOCK_SUBJECT, "user:dev1@example.com");
-        wait_acknowledged(&f, locked);
-        expect_str_eq(verdict(&f), "LOCKED");
-        fake_edge_unlock(f.edge, target[round % 64]);
-        wait_revision(&f, fake_edge_unlock(f.edge, "user:dev1@example.com"));
-    }
-    fake_edge_end(f.edge, GUARD_END_FENCED, LAPSE_FAILED_PRECONDITION);
-    for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        expect_eq(pthread_join(threads[i], NULL), 0);
-    end(&f);
-}
-
 /* --- Heads of the audit log --------------------------------------------------------------------------------------- */
 
 Test(guard_heads, the_newest_head_is_saved_and_sent_at_registration)

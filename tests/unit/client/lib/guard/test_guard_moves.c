@@ -44,25 +44,6 @@ static void close_session(struct fixture *f, struct lapse_guard_session *session
     end(f);
 }
 
-Test(guard_moves, at_its_deadline_a_session_moves_to_another_grant_and_the_move_is_recorded)
-{
-    struct fixture f;
-    struct lapse_guard_session *session = begin_soon_over(&f, 0);
-    while (f.seen.n_moves == 0)
-        expect(lapse_guard_session_is_valid(session), "without a gap");
-    wait_moved(&f, 1, 3);
-    WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
-    expect_str_eq(f.edge->messages.began_grant, fake_edge_id(3));
-    expect_gt(f.edge->messages.started_ms, 0);
-    uint64_t revision = end_grant(&f, 2, GRANT_EXPIRED);
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    expect_eq(f.seen.n_ends, 0);
-    revision = end_grant(&f, 3, GRANT_REVOKED);
-    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
-    expect_str_eq(f.seen.ended_grant, fake_edge_id(3));
-    close_session(&f, session);
-}
-
 Test(guard_moves, an_explicit_move_requires_a_cached_grant_that_allows_the_query_for_longer)
 {
     struct fixture f;

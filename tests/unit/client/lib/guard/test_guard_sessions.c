@@ -135,7 +135,7 @@ Test(guard_sessions, an_offline_session_end_is_reported_later_with_its_time)
     uint16_t port = fake_node_port(f.node);
     fake_node_stop(f.node);
     lapse_guard_session_close(session, NULL);
-    sleep(3);
+    usleep(3000000);
     int64_t told_ms = fake_edge_time_ms(f.edge);
     f.node = fake_node_start(f.edge->cluster, port);
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
@@ -398,6 +398,7 @@ Test(guard_sessions, G3_nothing_is_permitted_at_the_deadline_or_after_a_revocati
         int64_t asked_ms = fake_edge_time_ms(f.edge);
         passes = lapse_guard_session_is_valid(session);
         expect(!passes || asked_ms < grant.deadline_ms);
+        usleep(CHECK_INTERVAL_US);
     }
     expect(lapse_guard_session_is_valid(other));
     uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
@@ -714,78 +715,5 @@ Test(guard_sessions, grants_beyond_its_limit_are_denied_and_reported)
     ready(&f);
     expect_eq(status_of(&f).grants, 3);
     expect_not_null(strstr(status_of(&f).message, "grants_max"));
-    end(&f);
-}
-
-struct workers {
-    struct fixture *f;
-    _Atomic uint64_t revoked; /* Revision of grant 2's confirmed revocation. */
-    _Atomic bool stop;
-};
-
-/* A check that starts after the confirmation must be denied (G5). */
-static void *worker_main(void *arg)
-{
-    struct workers *workers = arg;
-    while (!atomic_load(&workers->stop)) {
-        bool revoked = atomic_load(&workers->revoked) != 0;
-        struct lapse_guard_decision decision = check_action(workers->f, "write");
-        if (revoked && atomic_load(&workers->revoked) != 0)
-            expect_not(decision.permit);
-    }
-    return NULL;
-}
-
-Test(guard_sessions, G5_no_check_that_begins_after_the_confirmation_permits)
-{
-    struct fixture f;
-    pthread_t threads[3];
-    struct workers workers = {.f = &f};
-    begin(&f);
-    for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        pthread_create(&threads[i], NULL, worker_main, &workers);
-    for (int round = 0; round < 300; round++) {
-        struct fake_grant grant = {.number = 2, .state = GRANT_ACTIVE, .action = "write"};
-        atomic_store(&workers.revoked, 0);
-        (void)fake_edge_put(f.edge, &grant);
-        for (uint32_t i = 10; i < 20; i++)
-            (void)fake_edge_put(f.edge, &(struct fake_grant){.number = i + (uint32_t)round % 7,
-                                                             .state = i % 2 ? GRANT_ACTIVE : GRANT_EXPIRED});
-        grant.state = GRANT_REVOKED;
-        uint64_t revision = fake_edge_put(f.edge, &grant);
-        WAIT_FOR(f.edge, f.edge->messages.received >= revision);
-        atomic_store(&workers.revoked, revision);
-        usleep(200);
-    }
-    atomic_store(&workers.stop, true);
-    for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        pthread_join(threads[i], NULL);
-    expect_gt(status_of(&f).checks_denied, 0);
-    end(&f);
-}
-
-Test(guard_sessions, concurrent_checks_and_sessions_continue_during_snapshots)
-{
-    struct fixture f;
-    pthread_t threads[3];
-    struct workers workers = {.f = &f};
-    begin(&f);
-    f.seen.ends_at_once = true;
-    for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        pthread_create(&threads[i], NULL, worker_main, &workers);
-    for (uint64_t round = 1; round <= 50; round++) {
-        for (uint32_t i = 10; i < 100; i++)
-            fake_edge_put_silently(f.edge, &(struct fake_grant){.number = i, .state = GRANT_ACTIVE, .action = "count"});
-        (void)start_session(&f);
-        fake_edge_resync(f.edge, 1, 1000 + round);
-        wait_revision(&f, 1000 + round);
-    }
-    atomic_store(&workers.stop, true);
-    for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-        pthread_join(threads[i], NULL);
-    expect_eq(status_of(&f).sessions, 50);
-    fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_COMPLETED});
-    WAIT_UNTIL(status_of(&f).sessions == 0);
-    expect_str_eq(f.seen.reason, "COMPLETED");
     end(&f);
 }

@@ -1,0 +1,15 @@
+# Replaces threads, libuv, the network, clocks and randomness, for the whole-system simulator and for unit tests.
+runtime_sources = files(
+  'loop.c',
+  'network.c',
+  'platform.c',
+  'scheduler.c',
+  'threads.c',
+)
+list_wraps = files('list_wraps.py')
+runtime_wraps = custom_target('runtime wraps', input: [list_wraps, runtime_sources], output: 'wraps.rsp',
+  command: [python, '@INPUT0@', '@OUTPUT@', runtime_sources])
+runtime_dep = declare_dependency(sources: runtime_wraps, link_args: '@' + runtime_wraps.full_path(), dependencies: [node_dep, client_dep],
+  link_whole: static_library('runtime', runtime_sources, files('../../events.c', '../../virtual_disk.c'),
+    c_args: '-Wno-unused-parameter', # Replacements and callbacks have given signatures.
+    implicit_include_directories: false, dependencies: [node_dep, client_dep]))
