@@ -244,13 +244,18 @@ run_pytest() {
 # Installs npm packages for a test into BUILD/NAME, unless they are already there. Exits with 77 (skipped) if the download fails.
 # npm_fetch BUILD NAME PACKAGE@VERSION...
 npm_fetch() {
-  local build=$1 modules=$1/$2
+  local build=$1 modules=$1/$2 npm=(npm)
   shift 2
   [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build does not contain lapse and lapsed; run scripts/build"
   command -v npm >/dev/null || die "npm is not installed; run scripts/setup --tests"
   [ ! -d "$modules/node_modules/${1%@*}" ] || return 0
   mkdir -p "$modules"
-  npm install --silent --no-audit --no-fund --prefix "$modules" "$@" && return 0
+  # Undo tests/support/isolate.sh, because the download needs the machine's network and its TLS settings.
+  [ -z "${LAPSE_NETWORK:-}" ] || npm=(env -u OPENSSL_CONF npm)
+  if [ "${LAPSE_NETWORK:-}" = own ]; then
+    if [ "$(id -u)" -eq 0 ]; then npm=(nsenter --net="$LAPSE_MACHINE_NETWORK" "${npm[@]}"); else npm+=(--offline); fi
+  fi
+  "${npm[@]}" install --silent --no-audit --no-fund --prefix "$modules" "$@" && return 0
   rm -rf "$modules"
   say "skipped: npm could not fetch $*"
   exit 77

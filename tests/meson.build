@@ -15,6 +15,8 @@ foreach name, is_enabled : features
   has_all_features = has_all_features and is_enabled
 endforeach
 
+add_test_setup('isolated', exe_wrapper: find_program('support/isolate.sh'), is_default: true)
+
 directories = ['integrations', 'pauses', 'next', 'sim/system/runtime', 'unit', 'fuzz', 'sim']
 directories += has_core_features ? ['e2e', 'repository', 'releases', 'fault', 'ageing'] : []
 directories += has_all_features ? ['chaos'] : []

@@ -50,7 +50,7 @@ run_programs() {
   dnsmasq --conf-file=/dev/null --no-resolv --no-hosts --local=/example.org/ --address=/example.org/127.0.0.1 --pid-file=
   cd /tmp
   env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/tmp LAPSE_BUILD="$sandbox/build" ARCHIVE_SYSTEM="$system" ARCHIVE_TREE="$tree" \
-    setpriv --reuid nobody --regid nogroup --clear-groups \
+    LAPSE_NETWORK=shared setpriv --reuid nobody --regid nogroup --clear-groups \
     /usr/bin/python3 -u -m pytest -v --capture=no "$sandbox/source/tests/archive/test_programs.py"
 }
 

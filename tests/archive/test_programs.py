@@ -177,5 +177,6 @@ class Programs(unittest.TestCase):
                 self.assertIn("user:dev1", self.cluster.output("dev1", "whoami"))
 
     def test_the_openssl_configuration_of_a_newer_release_does_not_prevent_tls(self):
+        self.assertNotIn("OPENSSL_CONF", os.environ)
         with self.system_file("etc/ssl/openssl.cnf", (HERE / "openssl.cnf").read_text()):
             self.assertIn("user:dev1", self.cluster.output("dev1", "whoami"))

@@ -23,13 +23,7 @@ run_step "$log" "Building the image lapse" images_build enforcement localhost/la
 run_step "$log" "Building the image lapse-bench" images_build bench localhost/lapse-bench
 run_step "$log" "Building the image lapse-demo" images_build demo localhost/lapse-demo
 
-# In a network namespace, Podman does not change the machine's firewall, and the documented ports are free.
-run_tests() {
-  BASE_IMAGE=$base_image POSTGRES_IMAGE=$postgres_image \
-    unshare --net sh -c 'ip link set lo up && exec "$@"' sh /usr/bin/python3 -u -m pytest -v --capture=no "$@"
-}
-if [ $# -gt 0 ]; then
-  run_tests "$@"
-else
-  for file in "$root"/tests/containers/test_*.py; do run_tests "$file"; done
-fi
+# Each file has its own network namespace, so Podman does not change the machine's firewall, and the documented ports are free.
+unset LAPSE_NETWORK
+[ $# -gt 0 ] || set -- "$root"/tests/containers/test_*.py
+BASE_IMAGE=$base_image POSTGRES_IMAGE=$postgres_image run_pytest "$@"

@@ -1,7 +1,7 @@
 """Runs one planned change in a real cluster with faulty nodes, and compares the result with a model.
 
 A harmless change must be accepted, and any other must be refused without an effect. In both cases, an agent must then
-enforce a revocation and allow a bystander. A test file needs `pytest.mark.isolated(by=namespaces.network)`."""
+enforce a revocation and allow a bystander."""
 
 import contextlib
 import itertools

@@ -14,7 +14,7 @@ from tests.support.harness import LONG_LEASES, Cluster, eventually
 from tests.support.network import FAR, HERE
 from tests.support.probe import WithProbes
 
-pytestmark = [pytest.mark.isolated(by=namespaces.network), pytest.mark.no_sanitizer]
+pytestmark = pytest.mark.no_sanitizer
 
 WAY_S = 0.06
 
@@ -23,6 +23,7 @@ WAY_S = 0.06
 def distant_address():
     if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
         pytest.skip("requires /dev/net/tun")
+    namespaces.require_own_network()
     network.add_distant_address(WAY_S)
 
 

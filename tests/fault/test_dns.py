@@ -12,7 +12,7 @@ from tests.support import namespaces, slow_dns
 from tests.support.harness import LAPSE, Cluster, eventually, free_ports, run
 from tests.support.proxies import Process, fetch
 
-pytestmark = [pytest.mark.isolated(by=namespaces.network_and_mounts), pytest.mark.no_sanitizer]
+pytestmark = [pytest.mark.isolated(by=namespaces.mounts), pytest.mark.no_sanitizer]
 
 
 # Longer than the connect timeouts of nodes and clients, and than the timeout of the webhook below.

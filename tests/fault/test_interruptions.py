@@ -5,11 +5,11 @@ import time
 
 import pytest
 
-from tests.support import namespaces, network
+from tests.support import network
 from tests.support.harness import LONG_LEASES, Cluster, eventually
 from tests.support.probe import WithProbes
 
-pytestmark = [pytest.mark.isolated(by=namespaces.network), pytest.mark.no_sanitizer]
+pytestmark = pytest.mark.no_sanitizer
 
 INTERRUPTION_S = 1.5
 

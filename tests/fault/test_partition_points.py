@@ -5,13 +5,12 @@ import time
 
 import pytest
 
-from tests.support import namespaces, network
+from tests.support import network
 from tests.support.harness import IS_LONG, Cluster, eventually
 from tests.support.probe import SECOND, WithProbes, figures
 
 pytestmark = [
     pytest.mark.usefixtures("default_timing"),
-    pytest.mark.isolated(by=namespaces.network),
     pytest.mark.no_sanitizer,
     pytest.mark.slow,
 ]

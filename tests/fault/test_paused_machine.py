@@ -9,13 +9,12 @@ import unittest
 
 import pytest
 
-from tests.support import namespaces, network
+from tests.support import network
 from tests.support.harness import FAKETIME, Cluster, eventually, set_clock
 from tests.support.probe import WithProbes
 
 pytestmark = [
     pytest.mark.usefixtures("default_timing"),
-    pytest.mark.isolated(by=namespaces.network),
     pytest.mark.no_sanitizer,
     pytest.mark.slow,
 ]

@@ -4,9 +4,8 @@ with -m enumeration. The suite "upgrade" has the cases that need the previous re
 import pytest
 
 from tests.fault.planned_changes import Case, check_case, list_pairwise_cases
-from tests.support import namespaces
 
-pytestmark = [pytest.mark.isolated(by=namespaces.network), pytest.mark.no_sanitizer]
+pytestmark = pytest.mark.no_sanitizer
 
 SAMPLE = [
     Case("remove-node", "one_way", 3, "leader"),

@@ -12,7 +12,7 @@ pytestmark = [
     pytest.mark.alone,
     pytest.mark.slow,
     pytest.mark.no_sanitizer,
-    pytest.mark.isolated(by=namespaces.network_and_mounts),
+    pytest.mark.isolated(by=namespaces.mounts),
     pytest.mark.users(
         {"proxy2": "workload/proxy2", ORDINARY: f"user/{ORDINARY}", NEWCOMER: f"user/{NEWCOMER}"},
         roles={"proxy2": ["enforcer"], ORDINARY: ["requester"], NEWCOMER: ["requester"]},

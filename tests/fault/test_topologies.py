@@ -10,7 +10,7 @@ from tests.support import namespaces
 from tests.support.agent import Agent
 from tests.support.harness import LAPSED, Node, eventually, free_ports, run
 
-pytestmark = [pytest.mark.isolated(by=namespaces.network_and_mounts), pytest.mark.no_sanitizer]
+pytestmark = [pytest.mark.isolated(by=namespaces.mounts), pytest.mark.no_sanitizer]
 
 LEASE_MS = 12000
 

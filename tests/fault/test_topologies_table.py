@@ -6,7 +6,7 @@ from tests.fault.topologies import FAULTS, TOPOLOGIES, check_failover
 from tests.support import namespaces
 
 pytestmark = [
-    pytest.mark.isolated(by=namespaces.network_and_mounts),
+    pytest.mark.isolated(by=namespaces.mounts),
     pytest.mark.usefixtures("default_timing"),
     pytest.mark.long,
     pytest.mark.alone,

@@ -1,7 +1,7 @@
 """The network paths between agents and nodes that G11 covers, and the faults that the agents must survive on each.
 
 The nodes share one network namespace. The agents, their users and HAProxy run in a second one, the site. A test file
-needs `pytest.mark.isolated(by=namespaces.network_and_mounts)`."""
+needs `pytest.mark.isolated(by=namespaces.mounts)`."""
 
 import contextlib
 import dataclasses

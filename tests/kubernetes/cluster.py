@@ -225,6 +225,8 @@ class Kubernetes:
             "/CN=admin/O=system:masters",
             "-addext",
             "subjectAltName=IP:127.0.0.1",
+            "-addext",
+            "basicConstraints=critical,CA:TRUE",
         )
         run("openssl", "genrsa", "-out", "tokens.key")
         self._write(

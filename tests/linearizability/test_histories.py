@@ -15,12 +15,11 @@ import time
 import pytest
 
 from tests.linearizability.deployment import FAULTS, Deployment
-from tests.support import logs, namespaces
+from tests.support import logs
 from tests.support.harness import BUILD, WAIT_TIMEOUT_S, eventually
 
 pytestmark = [
     pytest.mark.external,
-    pytest.mark.isolated(by=namespaces.network),
     pytest.mark.usefixtures("default_timing"),
 ]
 

@@ -6,9 +6,8 @@ import pathlib
 import pytest
 
 from tests.fault.planned_changes import Case, check_case, list_pairwise_cases
-from tests.support import namespaces
 
-pytestmark = [pytest.mark.external, pytest.mark.isolated(by=namespaces.network)]
+pytestmark = pytest.mark.external
 
 CASES = {case for case in list_pairwise_cases() if case.needs_previous_release}
 CASES.add(Case("remove-node", "previous", 2, "leader"))  # The previous release takes over, and removes this release.

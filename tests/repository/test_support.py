@@ -8,9 +8,10 @@ import pytest
 
 from tests.support.discover import list_meson_tests
 from tests.support.harness import ROOT
+from tests.support.namespaces import require_own_network
 
 HEADER = """import contextlib, os, subprocess, tempfile, unittest, pytest
-from tests.support import harness, sandbox
+from tests.support import harness, namespaces, sandbox
 
 @contextlib.contextmanager
 def child():
@@ -59,6 +60,19 @@ class Cases(unittest.TestCase):
     assert code == 1 and " 2 failed, " in output and " 2 skipped" in output, output
     for expected in "planted skip", "planted failure", "exited 0 before it completed this test", "no namespaces":
         assert expected in output
+
+
+def test_each_file_has_its_own_network_unless_it_is_shared(run_planted, tmp_path):
+    require_own_network()
+    source = """def test_changes_its_network():
+    namespaces.require_own_network()
+    assert os.environ["OPENSSL_CONF"] == os.devnull
+    harness.run("ip", "address", "add", "192.0.2.99/32", "dev", "lo")  # This fails if the address exists.
+"""
+    assert " 2 passed in " in run_planted(source, source, LAPSE_NETWORK="", OPENSSL_CONF="")[1]
+    assert " 2 skipped in " in run_planted(source, source, LAPSE_NETWORK="shared")[1]
+    (tmp_path / "unshare").symlink_to("/bin/false")
+    assert " 2 skipped in " in run_planted(source, source, LAPSE_NETWORK="", PATH=f"{tmp_path}:{os.environ['PATH']}")[1]
 
 
 STARTS_PROCESSES = """

@@ -5,7 +5,6 @@ import argparse
 import collections
 import concurrent.futures
 import itertools
-import os
 import random
 import re
 import resource
@@ -22,7 +21,7 @@ from tests.sessions.episode import Episode
 from tests.sessions.model import RESTART_PAUSE_S, Barriers, Disturbance, find_overlap
 from tests.sessions.points import Program, start_points
 from tests.sessions.traffic import Application
-from tests.support import network, sandbox
+from tests.support import sandbox
 from tests.support.harness import WAIT_TIMEOUT_S, eventually, message
 from tests.support.login_cluster import Issuer, LoginCluster
 
@@ -279,9 +278,7 @@ def parse_options():
 def main(options):
     assert not generators.find_gaps(), f"tests/sessions/generators.py is incomplete: {generators.find_gaps()}"
     print(f"seed {options.seed}", flush=True)
-    network.ip("link", "set", "lo", "up")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    os.environ["OPENSSL_CONF"] = "/dev/null"  # The test's handshakes do not depend on the machine's cipher suites.
     settings = {"limits-bulk-requesters": "user:dev1"}
     with Issuer() as issuer, LoginCluster(nodes=3, settings=settings) as cluster:
         site = Site(options, cluster, issuer)

@@ -1,6 +1,8 @@
-"""A pytest plugin that runs a module's tests in a child process, usually in new namespaces.
+"""A pytest plugin that runs a module's tests in a child process, under isolate.sh.
 
-    pytestmark = pytest.mark.isolated(by=namespaces.network)
+Meson starts pytest under isolate.sh, so its tests need a child only for further namespaces:
+
+    pytestmark = pytest.mark.isolated(by=namespaces.mounts)
 
 `by` returns a context manager that yields the prefix of the child's command, or raises unittest.SkipTest. The child is
 another pytest, which sends its reports through a pipe. The parent presents them as its own."""
@@ -16,6 +18,7 @@ import unittest
 import pytest
 
 from tests.support import sandbox
+from tests.support.namespaces import ISOLATE
 
 
 def pytest_addoption(parser):
@@ -56,11 +59,12 @@ class Parent:
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_protocol(self, item, nextitem):
         marker = item.get_closest_marker("isolated")
-        if marker is None:
+        if marker is None and os.environ.get("LAPSE_NETWORK"):
             return None
         if item.module is not self.module:
             try:
-                self.start_child(item, self.cleanups.enter_context(marker.kwargs["by"]()))
+                prefix = self.cleanups.enter_context(marker.kwargs["by"]()) if marker else []
+                self.start_child(item, [ISOLATE, *prefix])
             except unittest.SkipTest as reason:
                 item.add_marker(pytest.mark.skip(reason=str(reason)))
                 return None

@@ -18,8 +18,8 @@ urllib.request.urlopen(sys.argv[1]).read()
 
 @contextlib.contextmanager
 def alone():
-    """Serializes browser logins, because all browsers are redirected to the same local port."""
-    with open("/tmp/lapse-e2e-login.lock", "w") as lock:
+    """Serializes the browser logins of a network namespace, because all browsers are redirected to the same port."""
+    with open("/proc/self/ns/net") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 

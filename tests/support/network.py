@@ -1,6 +1,6 @@
 """A private network for a test. Each node and each enforcement point runs in its own network namespace, with one
 address on a bridge. Traffic between any two can be cut in either direction. The network is invisible from outside, and
-is removed when the test exits. The test file needs `pytest.mark.isolated(by=namespaces.network)`.
+is removed when the test exits.
 
 A cut is silent, like a real network failure: packets go to a link-layer address that no host has. The sender gets no
 error, and connections stay open."""
@@ -14,6 +14,8 @@ import subprocess
 import threading
 import time
 from queue import SimpleQueue
+
+from tests.support.namespaces import require_own_network
 
 BRIDGE = "10.77.0.254"
 UNUSED = "10.77.0.253"
@@ -115,7 +117,7 @@ class Host:
 
 class Network:
     def __init__(self, places):
-        ip("link", "set", "lo", "up")
+        require_own_network()
         if subprocess.run(["ip", "link", "show", "br0"], capture_output=True).returncode != 0:
             ip("link", "add", "br0", "type", "bridge")
             ip("address", "add", f"{BRIDGE}/24", "dev", "br0")

@@ -16,7 +16,7 @@ def fetch(name, packages):
         command = ["bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, name, *packages]
         code = subprocess.run(command).returncode
     if code == EXIT_SKIPPED:
-        raise unittest.SkipTest(f"npm could not fetch {' '.join(packages)}")
+        raise unittest.SkipTest(f"npm could not fetch {' '.join(packages)}; without root, set LAPSE_NETWORK=shared")
     assert code == 0, f"npm_fetch exited {code}"
     return BUILD / name
 

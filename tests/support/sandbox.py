@@ -18,18 +18,19 @@ import unittest
 from tests.support import npm
 from tests.support.harness import BUILD, prepare_process
 from tests.support.logs import Logs
+from tests.support.namespaces import ISOLATE
 
-UNSHARE = ["setpriv", "--pdeathsig=KILL", "unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child"]
+UNSHARE = ["setpriv", "--pdeathsig=KILL", "unshare", "--ipc", "--pid", "--mount-proc", "--kill-child"]
 INIT = ["sh", "-c", 'mount -t tmpfs tmpfs "$TMPDIR" && "$@"; exit', "init"]
 
 
 @contextlib.contextmanager
 def create():
     """Yields the prefix that runs a command in a new sandbox."""
-    probe = [*UNSHARE, "ip", "link", "add", "br0", "type", "bridge"]
+    probe = [ISOLATE, *UNSHARE, "sh", "-c", '[ "$LAPSE_NETWORK" = own ]']
     if os.getuid() != 0 or subprocess.run(probe, capture_output=True).returncode != 0:
         raise unittest.SkipTest("this test requires root and permission to create namespaces")
-    npm.fetch_mcp()  # The private network has no access to npm.
+    npm.fetch_mcp()  # The machine's network is unreachable from another PID namespace.
     with tempfile.TemporaryDirectory(prefix="lapse-chaos-") as directory:
         yield ["env", "LAPSE_IN_SANDBOX=1", "LAPSE_IN_MOUNT_NAMESPACE=1", f"TMPDIR={directory}", *UNSHARE, *INIT]
 
@@ -61,7 +62,7 @@ def run(main):
     try:
         with create() as prefix:
             # subprocess.run kills its child when a signal handler raises SystemExit.
-            code = subprocess.run([*prefix, sys.executable, "-u", *sys.orig_argv[1:]]).returncode
+            code = subprocess.run([ISOLATE, *prefix, sys.executable, "-u", *sys.orig_argv[1:]]).returncode
     except unittest.SkipTest as reason:
         print(f"skipped: {reason}")
         code = npm.EXIT_SKIPPED

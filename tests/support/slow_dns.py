@@ -1,6 +1,6 @@
 """A DNS server that a test can make slow, silent or failing. Programs reach it through the C library's own resolver.
 
-    pytestmark = pytest.mark.isolated(by=namespaces.network_and_mounts)
+    pytestmark = pytest.mark.isolated(by=namespaces.mounts)
 
     with slow_dns.NameServer({"lapse1.example.org": ["127.0.1.1"]}) as dns:
         dns.delay_s = 5                   # every lookup now succeeds after 5 s, as when the first of two servers is
@@ -20,6 +20,8 @@ import subprocess
 import tempfile
 import threading
 import time
+
+from tests.support.namespaces import require_own_network
 
 HEADER_SIZE = 12
 TYPE_OF_IP_VERSION = {4: 1, 6: 28}  # A, AAAA
@@ -53,6 +55,7 @@ class NameServer:
         self.lookups, self.clients = collections.Counter(), collections.Counter()
 
     def __enter__(self):
+        require_own_network()
         assert os.environ.get("LAPSE_IN_MOUNT_NAMESPACE"), "the test must run in its own mount namespace"
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind((self.address, 53))

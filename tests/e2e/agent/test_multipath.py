@@ -1,7 +1,6 @@
 """Tests how the agent closes Multipath TCP connections. None of Debian's proxies accepts them, so the test holds both
-sockets and sends the check itself. It runs in a network namespace of its own, and requires root."""
+sockets and sends the check itself. It requires root."""
 
-import contextlib
 import itertools
 import json
 import os
@@ -14,17 +13,14 @@ import pytest
 
 from tests.support import harness
 from tests.support.harness import LAPSE, Cluster, eventually, free_ports, principal, run
+from tests.support.namespaces import require_own_network
 from tests.support.proxies import Process, fetch
 
 
-@contextlib.contextmanager
-def private_network():
-    if os.geteuid() != 0 or not os.path.exists("/proc/sys/net/mptcp"):
-        raise unittest.SkipTest("requires root and a kernel with Multipath TCP")
-    yield ["unshare", "--net"]
-
-
-pytestmark = pytest.mark.isolated(by=private_network)
+pytestmark = pytest.mark.skipif(
+    os.geteuid() != 0 or not os.path.exists("/proc/sys/net/mptcp"),
+    reason="requires root and a kernel with Multipath TCP",
+)
 
 EXIT_FAILED, EXIT_NOT_ENDED = 5, 7
 
@@ -34,7 +30,7 @@ class MultipathTest(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        run("ip", "link", "set", "lo", "up")
+        require_own_network()
         pathlib.Path("/proc/sys/net/mptcp/enabled").write_text("1")  # Some kernels default to 0 in a new namespace.
         run("ip", "mptcp", "limits", "set", "subflows", "4")
         cls.cluster = cls.enterClassContext(Cluster(nodes=1))

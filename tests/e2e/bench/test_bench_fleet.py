@@ -16,7 +16,7 @@ def test_G8_a_fleet_under_one_principal_starts_and_survives_a_node_failure(tmp_p
     fleet = "--points", 3000, "--lease", "14s", "--writes", 1, "--duration", "1s"
     report = tmp_path / "report.json"
     # An OpenSSL configuration that prefers P-384 more than doubles the cost of a handshake.
-    env = {**os.environ, "TMPDIR": str(tmp_path), "OPENSSL_CONF": "/dev/null"}
+    env = {**os.environ, "TMPDIR": str(tmp_path)}
     run(BUILD / "bench/lapse-bench", "points", *fleet, "--fault", "kill", "--json", report, env=env)
     assert list(tmp_path.iterdir()) == [report], "the benchmark left files behind"
     values = {name: entry["value"] for name, entry in json.loads(report.read_text())["values"].items()}

@@ -28,7 +28,7 @@ if [[ -d $2 ]]; then
 else
     dir=$work/dev
     mkdir -m 700 "$dir"
-    exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # Two nodes that start at the same time would choose the same ports.
+    exec 9</proc/self/ns/net && flock 9 # Two nodes that start at the same time would choose the same ports.
     "$2" --dev --no-policy --dir "$dir" >"$work/node.log" 2>&1 9>&- &
     node=$!
     until grep -q '^Lapse is ready' "$work/node.log"; do

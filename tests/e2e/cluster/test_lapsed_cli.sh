@@ -174,7 +174,7 @@ pid=
 code=
 trap 'code=$?; if [ -n "$pid" ]; then kill -9 "$pid"; fi; remove_test_directory "$code" "$dir"' EXIT
 start_dev() {
-  exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # Two nodes that start at the same time would choose the same ports.
+  exec 9</proc/self/ns/net && flock 9 # Two nodes that start at the same time would choose the same ports.
   : >"$dir/out" # Otherwise the previous node's output would match, and this node would be signalled before it handles signals.
   "$lapsed" --dev --dir "$dir/dev" >"$dir/out" 2>"$dir/err" 9>&- &
   pid=$!

@@ -61,7 +61,7 @@ for header in "$include"/*.h; do
 done
 
 mkdir -m 700 "$work/dev"
-exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # Two nodes that start at the same time would choose the same ports.
+exec 9</proc/self/ns/net && flock 9 # Two nodes that start at the same time would choose the same ports.
 "$lapsed" --dev --dir "$work/dev" >"$work/node.log" 2>&1 9>&- &
 node=$!
 until grep -q '^Lapse is ready' "$work/node.log"; do

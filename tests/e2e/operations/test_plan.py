@@ -447,7 +447,8 @@ class Machine(unittest.TestCase):
     def test_a_newer_crl_of_an_external_ca_may_omit_certificates(self):
         self.prepare_node()
         ca, key, config = self.work / "ca.pem", self.work / "ca.key", self.work / "ca.cnf"
-        run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=Corp", "-keyout", key, "-out", ca)
+        identity = "-subj", "/CN=Corp", "-addext", "basicConstraints=critical,CA:TRUE"
+        run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", *identity, "-keyout", key, "-out", ca)
         config.write_text(f"[ca]\ndefault_ca=c\n[c]\ndatabase={self.work}/index\ncrlnumber={self.work}/number\n")
 
         def create_crl(number, *serials):

@@ -11,7 +11,7 @@ from tests.support.harness import LONG_LEASES, Cluster, eventually
 
 pytestmark = [
     pytest.mark.suite("fault"),
-    pytest.mark.isolated(by=namespaces.network_and_mounts),
+    pytest.mark.isolated(by=namespaces.mounts),
     pytest.mark.no_sanitizer,
 ]
 

@@ -17,7 +17,7 @@ from tests.support.harness import LONG_LEASES, Cluster, eventually, postgres_pro
 
 pytestmark = [
     pytest.mark.suite("fault"),
-    pytest.mark.isolated(by=namespaces.network_and_mounts),
+    pytest.mark.isolated(by=namespaces.mounts),
     pytest.mark.no_sanitizer,
 ]
 

@@ -4,9 +4,8 @@ import pytest
 
 from tests.integrations.common.health.partitions import ALL_CUTS, Partitions, name_cuts
 from tests.integrations.console.pages.visitor import Owner
-from tests.support import namespaces
 
-pytestmark = [pytest.mark.external, pytest.mark.isolated(by=namespaces.network)]
+pytestmark = pytest.mark.external
 
 
 @pytest.fixture(scope="module")

@@ -7,10 +7,9 @@ import re
 import pytest
 
 from tests.integrations.common.health.partitions import Partitions, list_culprits, name_cuts, until_passes
-from tests.support import namespaces
 from tests.support.harness import BUILD
 
-pytestmark = [pytest.mark.isolated(by=namespaces.network), pytest.mark.no_sanitizer]
+pytestmark = pytest.mark.no_sanitizer
 
 FOLLOWERS_APART, PORT_BLOCKED = ((2, 3), (3, 2)), ((1, 3), (2, 3))
 
