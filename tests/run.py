@@ -1,14 +1,8 @@
 #!/usr/bin/python3
 """Usage: tests/run.py BUILD_DIR LOGBASE [--rebuild] [MESON-TEST-ARGUMENT...]
 
-Runs `meson test`, and distinguishes real failures from those caused by a pause of the machine. During the run,
-machine-pauses (tests/pauses/) records when the machine was not running. If exactly one test fails, it uses real
-clusters, and the machine paused during it, then that test is retried alone. These failures are never retried:
-
-  - a unit, simulator or fuzz test, whether it runs on virtual or on real time, and any test of the suite "quick"
-  - a test of a guarantee: it is named after one (test_G5_...), is listed in tests/guarantees.md, or prints "G5: ..."
-    or "G5 broken: ..."
-  - a crash or a sanitizer finding
+Runs `meson test`, and summarizes the results. No test is retried. During the run, machine-pauses (tests/pauses/)
+records when the machine was not running, and the summary lists the pauses during each failed test.
 
 With --rebuild, Meson first builds the programs that the selected tests need.
 
@@ -18,13 +12,16 @@ runs no case has failed. Exit code:
 
   0  nothing failed
   1  a test failed, or the tests could not be run
-  3  a failure occurred that is never retried
+  3  a failure occurred that a pause of the machine cannot explain:
+       - a unit, simulator, fuzz or chaos test, or a test of the suite "quick"
+       - a test of a guarantee: it is named after one (test_G5_...), is listed in tests/guarantees.md, or prints
+         "G5: ..." or "G5 broken: ..."
+       - a crash or a sanitizer finding
 
-Logs are in BUILD_DIR/meson-logs/: LOGBASE.json and .txt, LOGBASE.pauses, and for a retried test LOGBASE-first.txt
-and LOGBASE-again.txt. The summary names the directory with the logs of a failed test's processes.
+Logs are in BUILD_DIR/meson-logs/: LOGBASE.json, .txt and .pauses. The summary names the directory with the logs of a
+failed test's processes.
 """
 
-import argparse
 import collections
 import json
 import os
@@ -36,10 +33,10 @@ import sys
 import time
 
 GUARANTEES = pathlib.Path(__file__).resolve().with_name("guarantees.md")
-RETRYABLE_SUITES = {"e2e", "integrations", "fault", "repository", "peers"}
+REAL_TIME_SUITES = {"e2e", "integrations", "fault", "repository", "peers"}
 # Matches the output of a failed check of a guarantee, a failed CHECK (base/check.h), a sanitizer, or
 # tests/support/harness.py when a process died of a signal other than SIGKILL and SIGTERM.
-FINAL = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")
+SEVERE = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")
 PASSED, SKIPPED = {"OK", "EXPECTEDFAIL"}, {"SKIP"}
 # These match the summary that pytest prints with -rfEs. It exits with 0 after it has skipped cases.
 SKIPPED_CASES = re.compile(r"^SKIPPED \[\d+\] \S+ (.*)", flags=re.M)
@@ -69,14 +66,14 @@ class Test:
         reasons = SKIPPED_CASES.findall(self.output) or re.findall(r"\bskipped[:,]? (.+)", self.output)
         return "; ".join(dict.fromkeys(reasons)) or self.output.strip().rpartition("\n")[2]
 
-    def is_final(self):
-        """Returns whether the failure must not be retried, because a pause of the machine cannot explain it."""
+    def is_severe(self):
+        """Returns whether the failure is one that a pause of the machine cannot explain."""
         failed = [case.partition("[")[0].rpartition("::")[2] for case in FAILED_CASES.findall(self.output)]
         page = GUARANTEES.read_text(encoding="utf-8")
         return (
-            self.suites.isdisjoint(RETRYABLE_SUITES)
-            or FINAL.search(self.output) is not None
-            or any(FINAL.search(log) for log in self.read_process_logs())
+            self.suites.isdisjoint(REAL_TIME_SUITES)
+            or SEVERE.search(self.output) is not None
+            or any(SEVERE.search(log) for log in self.read_process_logs())
             or any(name.startswith("test_G") or f"`{name}`" in page for name in failed)
         )
 
@@ -111,8 +108,12 @@ class Test:
         lines = re.findall(r"^ *((?:process logs|replay): .*)", self.output, flags=re.M)
         return list(dict.fromkeys(lines))[:RERUN_COMMANDS_MAX]
 
-    def pauses(self, pauses):
-        return [pause for pause in pauses if pause.begin < self.end and pause.begin + pause.length > self.begin]
+    def describe_pauses(self, pauses):
+        """Yields a line for each of the pauses that overlaps the test."""
+        for pause in pauses:
+            if pause.begin < self.end and pause.begin + pause.length > self.begin:
+                start = time.strftime("%H:%M:%S", time.localtime(pause.begin))
+                yield f"pause: CPU {pause.processor:.0f} did not run for {pause.length:.1f} s at {start}"
 
 
 class Run:
@@ -123,12 +124,12 @@ class Run:
     def log(self, end):
         return self.logs / (self.logbase + end)
 
-    def meson(self, logbase, *args):
+    def meson(self, args):
         """Runs tests. Returns their results, and whether meson exited with 0."""
-        noted = self.logs / f"{logbase}.json"
+        noted = self.log(".json")
         noted.unlink(missing_ok=True)
         options = [] if "--rebuild" in args else ["--no-rebuild"]
-        options += ["--print-errorlogs", "--logbase", logbase, *(arg for arg in args if arg != "--rebuild")]
+        options += ["--print-errorlogs", "--logbase", self.logbase, *(arg for arg in args if arg != "--rebuild")]
         code = subprocess.call(["meson", "test", "-C", self.build, *options])
         return [
             Test(line) for line in noted.read_text(encoding="utf-8").splitlines()
@@ -137,9 +138,7 @@ class Run:
     def run_recording_pauses(self, args):
         """Runs tests like meson(), and also returns the machine's pauses during the run."""
         self.logs.mkdir(exist_ok=True)
-        for end in "-first.txt", "-again.json", "-again.txt":
-            self.log(end).unlink(missing_ok=True)
-        # If machine-pauses cannot run, it prints the reason, and no test is retried.
+        # If machine-pauses cannot run, it prints the reason, and the tests run without it.
         with open(self.log(".pauses"), "w", encoding="utf-8") as file:
             meter = subprocess.Popen(
                 ["sh", "-c", 'exec "$0"', f"{self.build}/tests/pauses/machine-pauses"],
@@ -147,7 +146,7 @@ class Run:
                 stdout=file,
             )
         try:
-            tests, content = self.meson(self.logbase, *args)
+            tests, content = self.meson(args)
         finally:
             meter.terminate()
             meter.wait()
@@ -157,25 +156,6 @@ class Run:
             [Pause(*map(float, line.split())) for line in self.log(".pauses").read_text(encoding="utf-8").splitlines()],
         )
 
-    def retry(self, test, pauses, args):
-        """Retries a test alone, prints the outcome, and returns whether it passed."""
-        self.log("-first.txt").write_text(test.output, encoding="utf-8")
-        options = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
-        options.add_argument("-t", "--timeout-multiplier", default="1")
-        multiplier = options.parse_known_args(args)[0].timeout_multiplier
-        suites = [f"--suite={suite}" for suite in test.suites]
-        tests, content = self.meson(f"{self.logbase}-again", f"--timeout-multiplier={multiplier}", *suites, test.name)
-        passed = content and [test.result for test in tests] == ["OK"]
-        outcome = "passed" if passed else "failed again"
-        print(f'\nRetried: "{test.name}" failed while the machine was paused, and {outcome} alone.')
-        for pause in pauses:
-            start = time.strftime("%H:%M:%S", time.localtime(pause.begin))
-            print(f"  {start}: CPU {pause.processor:.0f} was paused for {pause.length:.1f} s")
-        print(f"  logs: {self.log('-first.txt')}, {self.log('-again.txt')}")
-        for line in test.evidence():
-            print(f"  {line}")
-        return passed
-
 
 def main(build, logbase, *args):
     run = Run(build, logbase)
@@ -183,11 +163,6 @@ def main(build, logbase, *args):
     failed = [test for test in tests if test.result not in PASSED | SKIPPED]
     skipped = [test for test in tests if test.result in SKIPPED]
     passed = len(tests) - len(failed) - len(skipped)
-    final = any(test.is_final() for test in failed)
-    # Retry only a test that reported its own failure. The cause of a timeout or a kill is unknown.
-    if len(failed) == 1 and not final and failed[0].noted["returncode"] == 1 and failed[0].pauses(pauses):
-        if run.retry(failed[0], failed[0].pauses(pauses), args):
-            failed, passed, content = [], passed + 1, True
     # If meson failed but no test did, it could not run. That counts as a failure, and so does a run without tests.
     n_failed = len(failed) or int(not content or not tests)
     print(f"Results in {run.log('.txt')}:")
@@ -195,14 +170,14 @@ def main(build, logbase, *args):
         print(f"FAILED: {test.name} (log: {run.log('.txt')})")
         for command in test.rerun_commands(build, args):
             print(f"  rerun: {command}")
-        for line in test.evidence():
+        for line in *test.evidence(), *test.describe_pauses(pauses):
             print(f"  {line}")
     if n_failed and not failed:
         print(f"FAILED: meson test found no test in {build}, or could not build or run it")
     for test in skipped:
         print(f"SKIPPED: {test.name}: {test.skip_reason()}")
     print(f"{passed} passed, {n_failed} failed, {len(skipped)} skipped")
-    return 3 if final else int(n_failed > 0)
+    return 3 if any(test.is_severe() for test in failed) else int(n_failed > 0)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Checks which failures tests/run.py retries, using fakes of meson and machine-pauses. Also tests the real
+"""Checks how tests/run.py reports failures, using fakes of meson and machine-pauses. Also tests the real
 machine-pauses."""
 
 import json
@@ -70,10 +70,9 @@ class Runner(unittest.TestCase):
             (self.build / path).write_text(script)
             (self.build / path).chmod(0o755)
 
-    def run_tests(self, *tests, pauses=PAUSE, again=record("e2e / pam")):
+    def run_tests(self, *tests, pauses=PAUSE):
         """Runs tests/run.py, and returns its exit code and its last line of output."""
-        for logbase, noted in ("testlog", tests), ("testlog-again", [again]):
-            (self.build / f"{logbase}.json").write_text("".join(json.dumps(one) + "\n" for one in noted))
+        (self.build / "testlog.json").write_text("".join(json.dumps(one) + "\n" for one in tests))
         (self.build / "tests/pauses/planted").write_text(pauses)
         done = subprocess.run(
             [RUN, self.build, "testlog", "--num-processes", "4", "-t", "5"],
@@ -86,41 +85,34 @@ class Runner(unittest.TestCase):
         self.calls = (self.build / "calls").read_text().splitlines()
         return done.returncode, self.output.splitlines()[-1]
 
-    def assert_final(self, code, *tests, **fields):
+    def assert_fails(self, code, *tests, **fields):
         n = sum(one["result"] != "OK" for one in tests)
         self.assertEqual(
             self.run_tests(*tests, **fields), (code, f"{len(tests) - n} passed, {n} failed, 0 skipped"), self.output
         )
         self.assertEqual(len(self.calls), 1, "nothing is run again")
 
-    def test_a_cluster_test_that_failed_during_a_machine_pause_is_rerun_alone(self):
-        self.assertEqual(
-            self.run_tests(GOOD, BAD, record("e2e / audit", "SKIP")), (0, "2 passed, 0 failed, 1 skipped"), self.output
-        )
-        self.assertRegex(self.calls[1], "--logbase testlog-again --timeout-multiplier=5 --suite=e2e pam$")
-        self.assertRegex(self.output, r'"pam" failed while the machine was paused, and passed alone')
-        self.assertIn("CPU 1 was paused for 0.7 s", self.output)
-        self.assertIn("timed out: a leader", (self.build / "meson-logs/testlog-first.txt").read_text())
+    def test_a_skipped_test_is_counted_separately(self):
+        self.assertEqual(self.run_tests(GOOD, record("e2e / audit", "SKIP")), (0, "1 passed, 0 failed, 1 skipped"))
 
-    def test_a_test_that_fails_again_has_failed(self):
-        self.assertEqual(self.run_tests(GOOD, BAD, again=BAD), (1, "1 passed, 1 failed, 0 skipped"), self.output)
-        self.assertEqual(len(self.calls), 2)
+    def test_a_pause_during_a_failed_test_is_reported(self):
+        self.assert_fails(1, GOOD, BAD)
+        self.assertIn("  pause: CPU 1 did not run for 0.7 s at ", self.output)
 
-    def test_no_failure_is_excused_without_a_pause_during_the_test(self):
-        self.assert_final(1, GOOD, BAD, pauses="")
-        (self.build / "calls").unlink()
-        self.assert_final(1, GOOD, BAD, pauses=f"{BEGIN - 5} 0.9 0\n{BEGIN + 61} 0.9 0\n")
+    def test_other_pauses_are_not_reported(self):
+        self.assert_fails(1, GOOD, BAD, pauses=f"{BEGIN - 5} 0.9 0\n{BEGIN + 61} 0.9 0\n")
+        self.assertNotIn("pause:", self.output)
 
-    def test_two_failures_are_not_excused(self):
-        self.assert_final(1, GOOD, BAD, record("fault / fault nodes", "FAIL"))
+    def test_two_failures_are_counted(self):
+        self.assert_fails(1, GOOD, BAD, record("fault / fault nodes", "FAIL"))
 
-    def test_tests_without_clusters_are_never_run_again(self):
+    def test_a_failure_without_a_cluster_is_severe(self):
         for suite in "unit", "fuzz", "sim":
             with self.subTest(suite=suite):
-                self.assert_final(3, GOOD, record(f"{suite} / store", "FAIL"))
+                self.assert_fails(3, GOOD, record(f"{suite} / store", "FAIL"))
                 (self.build / "calls").unlink()
 
-    def test_a_broken_guarantee_is_never_excused(self):
+    def test_a_broken_guarantee_is_severe(self):
         for fields in (
             {"failed": "test_G5_no_check_begun_after_the_return_permits"},
             {"failed": "test_a_download_ends_with_its_grant"},
@@ -131,26 +123,26 @@ class Runner(unittest.TestCase):
             {"error": "AssertionError: G2 broken: digests {1, 2} at revision 7"},
         ):
             with self.subTest(**fields):
-                self.assert_final(3, GOOD, record("e2e / pam", "FAIL", **fields))
+                self.assert_fails(3, GOOD, record("e2e / pam", "FAIL", **fields))
                 (self.build / "calls").unlink()
 
-    def test_a_crash_in_a_kept_log_is_never_excused(self):
+    def test_a_crash_in_a_kept_log_is_severe(self):
         (self.build / "node1.log").write_text("==7==ERROR: AddressSanitizer: heap-use-after-free")
-        self.assert_final(3, GOOD, record("e2e / pam", "FAIL", error=f"timed out\nprocess logs: {self.build}\n"))
+        self.assert_fails(3, GOOD, record("e2e / pam", "FAIL", error=f"timed out\nprocess logs: {self.build}\n"))
         self.assertIn(f"\n  process logs: {self.build}\n", self.output)
 
-    def test_a_crash_is_never_excused(self):
+    def test_a_crash_is_severe(self):
         for output in (
             "node 2 exited -11",
             "lapse: can't happen: n > 0 (store/store.c:7)",
             "==7==ERROR: AddressSanitizer: heap-use-after-free",
         ):
             with self.subTest(error=output):
-                self.assert_final(3, GOOD, record("e2e / pam", "FAIL", error=output))
+                self.assert_fails(3, GOOD, record("e2e / pam", "FAIL", error=output))
                 (self.build / "calls").unlink()
 
     def test_a_test_that_hangs_has_failed(self):
-        self.assert_final(1, GOOD, record("e2e / pam", "TIMEOUT", code=-15))
+        self.assert_fails(1, GOOD, record("e2e / pam", "TIMEOUT", code=-15))
 
     def test_a_run_that_meson_refused_has_failed(self):
         (self.build / "bin/meson").write_text('#!/bin/sh\necho no >"$3/calls"\nexit 1\n')
