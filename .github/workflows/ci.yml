@@ -33,7 +33,7 @@ jobs:
       - run: git config --system --add safe.directory "$PWD"
       - run: .ci/run ${{ matrix.job }}
         # The limit applies to this step, so that the logs are uploaded after a timeout.
-        timeout-minutes: ${{ matrix.job == 'nightly' && 300 || 90 }}
+        timeout-minutes: ${{ matrix.job == 'nightly' && 350 || 90 }}
       # An artifact cannot contain sockets, or names with colons.
       - name: Archive the logs
         if: always()

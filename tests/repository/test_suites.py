@@ -12,7 +12,7 @@ import tempfile
 import unittest
 from unittest import mock
 
-from tests.support.harness import ROOT
+from tests.support.harness import ROOT, eventually
 
 SCRIPTS = {
     "scripts/setup": "echo $1 >>installed",
@@ -21,6 +21,7 @@ SCRIPTS = {
     "records": 'build=$1; shift; echo "${build##*/} $*" >>"$build/../recorded"',
     "fails": "exit 5",
     "fails-again": 'echo "  replay: sim --seed $4"; mkdir once',
+    "fails-twice": 'echo >>"$0.runs"; n=$(wc -l <"$0.runs"); echo "output $n"; [ "$n" -eq 2 ]',
     "rejects-systemd": "! printenv NOTIFY_SOCKET",
     "skips": "echo 'skipped: frobnicator is missing'; exit 77",
     "skips-a-case": "echo 'SKIPPED [1] test_a.py:3: frobnicator is missing'",
@@ -67,6 +68,8 @@ class Arguments(unittest.TestCase):
             "--except quick": "--except leaves no suite",
             "--full --except unti": 'unknown suite "unti"',
             "--fast": 'unknown argument "--fast"',
+            "--repeat": "--repeat requires a positive number",
+            "--repeat 0": "--repeat requires a positive number",
             "--list --all": "--list cannot be combined",
             "unit": 'unknown argument "unit"',
             "tests/test_missing.c": "does not exist",
@@ -113,7 +116,7 @@ class ScriptSuites(Project):
             "scripts/test --all",
             1,
             "2 passed, 1 failed, 0 skipped",
-            "FAILED: c: fails exited with 5\n  rerun: .*scripts/test --suite c",
+            "FAILED: c: fails exited with 5 .*\n  rerun: .*scripts/test --suite c",
         )
 
     def test_a_suite_does_not_inherit_the_notification_socket_of_systemd(self):
@@ -171,8 +174,9 @@ class Jobs(Project):
         self.assertEqual(self.list_suites(".ci/run"), full)
         self.assertCountEqual([suite for job in jobs for suite in self.list_suites(".ci/run", job)], full)
         self.assertEqual(
-            self.list_suites(".ci/run", *scheduled)[:5],
-            ["seeds", "libfuzzer", "enumerations", "linearizability", "sessions-long"],
+            self.list_suites(".ci/run", *scheduled),
+            ["seeds", "libfuzzer", "enumerations", "linearizability", "sessions-long"]
+            + 2 * ["e2e", "integrations", "fault"],
         )
 
     def test_wrong_arguments_are_rejected(self):
@@ -206,6 +210,28 @@ class MesonSuites(Project):
         )
         self.expect(".ci/run", 1, "1 passed, 2 failed, 0 skipped")
         self.expect("scripts/test --suite peers", 1, "0 passed, 1 failed, 0 skipped", "FAILED: fails")
+
+    def test_repeated_rounds_count_the_failures_of_each_test_and_keep_their_logs(self):
+        shutil.copy(self.root / "fails-twice", self.root / "script")
+        self.declare("e2e default build A", "b default '' B script")
+        self.declare_tests(("passes", ["e2e", "no-sanitizer"]), ("fails-twice", ["e2e"]))
+        counts = "Failures in 3 rounds:\n +2 fails-twice\n +2 b: script exited with 1\n"
+        output = self.expect("scripts/test --repeat 3", 1, "5 passed, 4 failed, 0 skipped", counts)
+        logs = map(pathlib.Path, re.findall(r"\(log: (.*)\)", output.partition("== summary")[2]))
+        self.assertEqual([re.search(r"output (\d)", log.read_text())[1] for log in logs], list("1133"))
+        self.assertEqual(list(self.root.glob("build/meson-logs/*round2*")), [])
+
+    def test_a_busy_run_loads_each_cpu_and_omits_the_tests_that_assume_spare_cpu(self):
+        self.declare("e2e default build A", "b default '' B script")
+        self.declare_tests(("passes", ["e2e"]), ("fails", ["e2e", "alone"]))
+        (self.root / "script").write_text(f"#!/bin/sh\npgrep --runstates R --full {self.root}/scripts/test >busy\n")
+        (self.root / "script").chmod(0o755)
+        self.expect("scripts/test --busy", 0, "2 passed, 0 failed, 0 skipped")
+        pids = (self.root / "busy").read_text().split()
+        self.assertGreaterEqual(len(pids), len(os.sched_getaffinity(0)))
+        eventually(
+            "the busy processes have exited", lambda: not any(os.path.exists(f"/proc/{pid}/cwd") for pid in pids)
+        )
 
     def test_an_empty_suite_and_a_test_without_a_suite_fail(self):
         self.declare("e2e default build A", "repository default build B")
@@ -333,6 +359,7 @@ class Cases(unittest.TestCase):
         for body, status, counts in ("0", 0, "1 passed, 0"), ("oops", 1, "0 passed, 1"), ("1", 1, "0 passed, 1"):
             source.write_text(f"int main(void) {{ return {body}; }}")
             self.expect(f"scripts/test {source}", status, f"{counts} failed, 0 skipped")
+        self.expect(f"scripts/test {source} --repeat 2", 1, "0 passed, 2 failed, 0 skipped", " 2 test_one.c")
         self.assertFalse((self.root / "build/cases").exists())
         self.assertEqual((self.root / "installed").read_text(), "--tests\n")
 
