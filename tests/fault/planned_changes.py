@@ -148,7 +148,7 @@ class Inconclusive(Exception):
     """A busy machine has caused an election, or has delayed the command until a replay was complete."""
 
 
-class Site:
+class ChangeScenario:
     """The cluster and the agent of one case. `nodes` and `hosts` are in the order of the model."""
 
     def __init__(self, stack, model, previous_lapsed):
@@ -366,5 +366,5 @@ def check_case(case, previous_lapsed=None):
     """Runs the case, up to three times if it is inconclusive."""
     for _ in range(3):
         with contextlib.suppress(Inconclusive), contextlib.ExitStack() as stack:
-            return Site(stack, Model(case), previous_lapsed).check_change()
+            return ChangeScenario(stack, Model(case), previous_lapsed).check_change()
     raise AssertionError("the leader has changed or the replay has completed in each attempt")

@@ -5,7 +5,7 @@ import contextlib
 
 import pytest
 
-from tests.fault.topologies import SINGLE_NODE_WARNING, TOPOLOGIES, Site, check_failover
+from tests.fault.topologies import SINGLE_NODE_WARNING, TOPOLOGIES, RemoteSite, check_failover
 from tests.support import namespaces
 from tests.support.agent import Agent
 from tests.support.harness import LAPSED, Node, eventually, free_ports, run
@@ -18,7 +18,7 @@ LEASE_MS = 12000
 @pytest.fixture
 def site():
     with contextlib.ExitStack() as stack:
-        yield Site(stack, TOPOLOGIES["nat"])
+        yield RemoteSite(stack, TOPOLOGIES["nat"])
 
 
 def start_agent(site, name, seeds, **options):

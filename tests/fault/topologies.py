@@ -61,7 +61,7 @@ def echoes(session):
         return False
 
 
-class Site:
+class RemoteSite:
     """A running cluster, and the path to it. The calling thread stays in the site until `stack` is closed."""
 
     def __init__(self, stack, topology):
@@ -193,7 +193,7 @@ FAULTS = {"killed": kill_node, "frozen": freeze_node, "interrupted": interrupt_p
 def check_failover(topology, fault, lease_ms):
     """Checks that the fault never interrupts a bystander, and that all agents enforce a revocation afterwards."""
     with contextlib.ExitStack() as stack:
-        site = Site(stack, TOPOLOGIES[topology])
+        site = RemoteSite(stack, TOPOLOGIES[topology])
         options = {"scope": "web/*", "stores_state": True, "point": f"lease-ms = {lease_ms}\ntermination = sessions"}
         agents = [site.start(Agent(site.cluster, f"web{i}", site.seeds, **options)) for i in range(N_AGENTS)]
         stack.callback(lambda: print(*(agent.log()[-2000:] for agent in agents), sep="\n"))

@@ -61,7 +61,7 @@ class Nodes:
         self.failed, disturbance.ended = None, time.monotonic()
 
 
-class Site:
+class SharedServices:
     """The cluster, the enforcement points and the application, which all episodes share."""
 
     def __init__(self, options, cluster, issuer):
@@ -281,7 +281,7 @@ def main(options):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     settings = {"limits-bulk-requesters": "user:dev1"}
     with Issuer() as issuer, LoginCluster(nodes=3, settings=settings) as cluster:
-        site = Site(options, cluster, issuer)
+        site = SharedServices(options, cluster, issuer)
         site.run()
         site.report_coverage()
         site.stop()

@@ -17,7 +17,7 @@ LOGIN_LOCK = threading.Lock()  # The identity provider has one current user.
 
 class User:
     """A requester with a certificate from the CA or from a login. `credentials` names the newest certificate for
-    Site.call."""
+    SharedServices.call."""
 
     def __init__(self, site, name, logs_in=False):
         self.site, self.name, self.logs_in, self.certificates = site, name, logs_in, []

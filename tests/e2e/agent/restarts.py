@@ -64,7 +64,7 @@ def is_closed(client):
     return bool(poller.poll(0))
 
 
-class Site(contextlib.ExitStack):
+class ProxyWithAgent(contextlib.ExitStack):
     """A proxy and its agent, which has a scope of its own."""
 
     def __init__(self, cluster, lease_ms=15000, settings="", release=AGENT):
@@ -167,7 +167,7 @@ class Site(contextlib.ExitStack):
         return eventually("the agent admits the connection", attempt)
 
 
-class WebProxy(Site):
+class WebProxy(ProxyWithAgent):
     """The agent closes the connections."""
 
     def get_settings(self):
@@ -177,7 +177,7 @@ class WebProxy(Site):
         return {"connection": "{} {} {} {} HTTP/1.1".format(*server.getpeername(), *server.getsockname())}
 
 
-class Program(Site):
+class Program(ProxyWithAgent):
     """Closes the connections that its stream names, while `obeys` is set. It never resumes a stream."""
 
     def __init__(self, *arguments, **options):

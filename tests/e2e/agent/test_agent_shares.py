@@ -197,7 +197,7 @@ def list_cases():
             yield pytest.param(route, behaviour, id=case, marks=() if case in SAMPLE else pytest.mark.enumeration)
 
 
-class Site:
+class FloodTarget:
     """A cluster with the grants of dev1, who floods, and of the bystander dev2, and the agent of the current test."""
 
     def __init__(self, cluster):
@@ -239,7 +239,7 @@ def site():
     cluster = Regions(way_ms=50, nodes=2)
     cluster.settings |= LONG_LEASES
     with cluster:
-        yield Site(cluster)
+        yield FloodTarget(cluster)
 
 
 @pytest.fixture

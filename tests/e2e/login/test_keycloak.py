@@ -34,7 +34,7 @@ rules:
 """
 
 
-class Site:
+class SynchronizedRealm:
     """A realm, a cluster and the synchronizer, which are set up with the commands of the guide."""
 
     def __init__(self, keycloak, stack):
@@ -176,7 +176,7 @@ def shared_site(tmp_path_factory):
         keycloak = Keycloak(tmp_path_factory.mktemp("keycloak")).start()
         stack.callback(keycloak.stop)
         keycloak.wait_ready()
-        yield Site(keycloak, stack)
+        yield SynchronizedRealm(keycloak, stack)
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ WEB, BACKUP, SPARE = "127.0.0.11", "127.0.0.12", "127.0.0.13"
 AGENT = f"spiffe://example.org/proxy/agent-{WEB}"
 
 
-class Agent(PlannedCase):
+class PlannedAgent(PlannedCase):
     def setUp(self):
         super().setUp()
         self.install(NODES[:1], "--agent", f"{WEB}/web/*")

@@ -171,7 +171,7 @@ class Agents:
     def connect(self, version, url=None, token=None, headers=None, tls=None, command=None, env=None):
         """Connects a new agent. `version` is one of CLIENTS. For HTTP, pass `url` with a bearer `token` or with `tls` =
         {"ca": FILE, "cert": FILE, "key": FILE}. For stdio, pass the server's `command` and `env`."""
-        agent = Agent(self, f"agent{next(self.numbers)}")
+        agent = SdkClient(self, f"agent{next(self.numbers)}")
         headers = (headers or {}) | ({"Authorization": f"Bearer {token}"} if token else {})
         agent.connected = self.order(
             "connect", agent=agent.name, version=version, url=url, headers=headers, tls=tls, command=command, env=env
@@ -179,7 +179,7 @@ class Agents:
         return agent
 
 
-class Agent:
+class SdkClient:
     """One connected client. `connected` has the protocol version, the session ID and the PID of the command. `heard`
     lists the notifications and client errors."""
 

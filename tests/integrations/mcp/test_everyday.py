@@ -2,7 +2,6 @@
 
 import contextlib
 import http.client
-import itertools
 import json
 import os
 import pathlib
@@ -15,12 +14,12 @@ import unittest
 
 import pytest
 
+from tests.integrations.mcp.ai_agent import AGENTS, AiAgent
 from tests.integrations.mcp.gateway import INITIALIZE, Gateway, Raw
 from tests.integrations.mcp.peers import HERE, is_alive, text_of
-from tests.support.harness import DOMAIN, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages
+from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages
 from tests.support.subscriber import Link
 
-AGENTS = f"spiffe://{DOMAIN}/agent/*"
 # Each test has its own gateway, whose name is one of these.
 SERVERS = "renew", "numbers", "names", "paths", "typo", "quota", "idle", "admit", "user"
 POLICY = {
@@ -45,7 +44,6 @@ POLICY = {
         },
     ],
 }
-numbers = itertools.count()
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -55,40 +53,6 @@ def servers(module_stack):
     (cluster.dir / "everyday.yaml").write_text(json.dumps(POLICY))
     cluster.lapse("operator", "cluster", "roles", "set", AGENTS, "requester", "--yes")
     cluster.lapse("operator", "policy", "apply", cluster.dir / "everyday.yaml")
-
-
-class Agent:
-    """An AI agent with its own task and token."""
-
-    def __init__(self, gateway):
-        self.gateway, self.user = gateway, f"a{next(numbers)}"
-        cluster.pki.issue(self.user, f"agent/{self.user}")
-        self.task = cluster.grants(
-            self.user,
-            "Request",
-            resource=f"mcp/{gateway.name}/*",
-            actions=["connect"],
-            justification="work",
-            duration_ms=3_000_000,
-        ).grant.id
-        self.token = cluster.lapse(self.user, "token", self.task).stdout.strip()
-        gateway.catch_up(self.task, self.user)
-
-    def session(self):
-        return Raw(self.gateway, self.token).initialize()
-
-    def grants(self, tool):
-        found = cluster.grants(
-            "operator",
-            "List",
-            filter={"subject": f"spiffe://{DOMAIN}/agent/{self.user}", "resource": f"mcp/{self.gateway.name}/{tool}"},
-        ).grants
-        return sorted(found, key=lambda grant: grant.requested_revision)
-
-    def refusals(self):
-        return len(
-            json.loads(cluster.output("auditor", "task", "show", self.task, "--output", "json")).get("refusals", [])
-        )
 
 
 def begin(session, tool, **arguments):
@@ -122,7 +86,7 @@ class Everyday(unittest.TestCase):
 
     def test_only_the_grant_of_a_running_call_is_extended_and_a_revocation_still_stops_the_call(self):
         gateway = self.start("renew", "[access]\nduration-ms = 8000\n")
-        finishing, revoked, cancelling = agents = [Agent(gateway) for _ in range(3)]
+        finishing, revoked, cancelling = agents = [AiAgent(gateway) for _ in range(3)]
         sessions = [agent.session() for agent in agents]
         pid = call(sessions[0], "pid")
         calls = [self.begin_waiting(session, agent.user) for agent, session in zip(agents, sessions)]
@@ -149,7 +113,7 @@ class Everyday(unittest.TestCase):
 
     def test_the_grant_of_the_token_is_not_extended(self):
         gateway = self.start("renew", "[access]\nduration-ms = 12000\n")
-        agent = Agent(gateway)
+        agent = AiAgent(gateway)
         with contextlib.closing(self.begin_waiting(agent.session(), "cancelled")):
             (grant,) = agent.grants("wait")
         token = cluster.lapse(agent.user, "token", grant.id).stdout.strip()
@@ -162,7 +126,7 @@ class Everyday(unittest.TestCase):
     def test_an_extension_does_not_wait_for_the_access_requests_of_later_calls(self):
         link = self.enterContext(contextlib.closing(Link(cluster.nodes[0])))
         more = "[access]\nduration-ms = 12000\n[tool read_all]\nresource-suffix = ${paths[]:path}\n"
-        agent = Agent(self.start("renew", more, link=link))
+        agent = AiAgent(self.start("renew", more, link=link))
         session = agent.session()
         running = self.begin_waiting(session, agent.user)
         # Each of these calls needs several round trips, so together they take longer than the first grant lasts.
@@ -176,7 +140,7 @@ class Everyday(unittest.TestCase):
             connection.close()
 
     def test_numbers_are_forwarded_unchanged_in_both_directions(self):
-        session = Agent(self.start("numbers")).session()
+        session = AiAgent(self.start("numbers")).session()
         arguments = '{"a":[18446744073709551557,1875924584784080993,3,1.10,-0,1e400,0.1234567890123456789012345]}'
         self.assertIn(
             arguments,
@@ -186,13 +150,13 @@ class Everyday(unittest.TestCase):
         )
 
     def test_a_number_is_not_used_as_a_reason(self):
-        agent = Agent(self.start("numbers"))
+        agent = AiAgent(self.start("numbers"))
         call(agent.session(), "pid", lapse_reason=1.5)
         self.assertEqual(agent.grants("pid")[0].justification, "(the AI agent gave no reason)")
 
     def test_names_with_a_slash_a_colon_or_a_space_work_and_omitted_names_are_logged(self):
         gateway = self.start("names")
-        agent = Agent(gateway)
+        agent = AiAgent(gateway)
         session = agent.session()
         listed = [
             tool["name"]
@@ -216,7 +180,7 @@ class Everyday(unittest.TestCase):
             "[tool move]\nresource-suffix = ${source:path}\nresource-suffix = ${destination:path}\n"
             "[tool read_all]\nresource-suffix = ${paths[]:path}\n",
         )
-        agent = Agent(gateway)
+        agent = AiAgent(gateway)
         session = agent.session()
         self.assertEqual(call(session, "move", source="/work/a", destination="/work/b"), '"done"')
         self.assertEqual(call(session, "read_all", paths=[f"/work/{i}" for i in range(40)]), '"done"')
@@ -226,20 +190,22 @@ class Everyday(unittest.TestCase):
             ("move", {"source": "/etc/a", "destination": "/work/a"}),
             ("read_all", {"paths": ["/work/a", "/etc/a", "/work/b"]}),
         ):
-            self.assertRegex(call(Agent(gateway).session(), tool, **arguments), f"was not made.*mcp/paths/{tool}/etc/a")
+            self.assertRegex(
+                call(AiAgent(gateway).session(), tool, **arguments), f"was not made.*mcp/paths/{tool}/etc/a"
+            )
         self.assertEqual(self.recorded("calls"), ["move", "read_all"])
         self.assertEqual(session.post(method="DELETE").status // 100, 2)
         eventually("all sessions are closed", lambda: gateway.metric("lapse_guard_sessions") == 0)
 
     def test_G5_revoking_the_grant_of_any_argument_stops_the_call(self):
-        agent = Agent(self.start("renew", "[tool wait]\nresource-suffix = first\nresource-suffix = ${tag}\n"))
+        agent = AiAgent(self.start("renew", "[tool wait]\nresource-suffix = first\nresource-suffix = ${tag}\n"))
         running = self.begin_waiting(agent.session(), "second")
         cluster.lapse("operator", "revoke", agent.grants("wait/second")[0].id, "--reason", "enough")
         self.assertFalse(is_alive(self.recorded("started")[0]))
         self.assertIn("REVOKED", text_of(Raw.finish(running).result))
 
     def test_only_a_forbidden_tool_that_the_server_offers_puts_the_task_on_hold(self):
-        agent = Agent(self.start("typo"))
+        agent = AiAgent(self.start("typo"))
         session = agent.session()
         self.assertIn("does not offer", call(session, "pdi"))
         self.assertIn(
@@ -253,7 +219,7 @@ class Everyday(unittest.TestCase):
 
     def test_G8_an_agent_has_a_quota_of_servers_and_its_idle_ones_are_evicted(self):
         gateway = self.start("quota", "servers-max = 2\n")
-        agent, other = Agent(gateway), Agent(gateway).session()
+        agent, other = AiAgent(gateway), AiAgent(gateway).session()
         kept = call(other, "pid")
         first, second, third = agent.session(), agent.session(), agent.session()
         eventually("the agent's oldest server has exited", lambda: not is_alive(self.recorded("started")[1]))
@@ -266,7 +232,7 @@ class Everyday(unittest.TestCase):
         self.assertEqual(call(first, "pid"), self.recorded("started")[-1])
 
     def test_an_idle_server_is_stopped_unless_its_client_is_connected(self):
-        agent = Agent(self.start("idle", "[server]\nidle-ms = 1000\n"))
+        agent = AiAgent(self.start("idle", "[server]\nidle-ms = 1000\n"))
         connected = agent.session()
         stream = self.enterContext(contextlib.closing(connected.begin(method="GET")))
         self.assertEqual(self.enterContext(stream.getresponse()).status, 200)
@@ -305,7 +271,7 @@ class Everyday(unittest.TestCase):
     @unittest.skipUnless(os.geteuid() == 0, "only root can start a process as another user")
     def test_G5_a_server_with_its_own_user_cannot_read_the_key_and_is_still_killed(self):
         gateway, user = self.start("user", "[server]\nuser = nobody\n"), pwd.getpwnam("nobody")
-        agent = Agent(gateway)
+        agent = AiAgent(gateway)
         session = agent.session()
         self.assertEqual(
             json.loads(call(session, "process", path=str(cluster.pki.files("proxy1")[1]))),

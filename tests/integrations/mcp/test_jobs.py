@@ -2,7 +2,6 @@
 container that is killed. The process table and the server's journal show whether the work has stopped."""
 
 import contextlib
-import http.client
 import itertools
 import json
 import os
@@ -12,7 +11,6 @@ import shlex
 import shutil
 import signal
 import socket
-import ssl
 import subprocess
 import sys
 import tempfile
@@ -21,13 +19,13 @@ import unittest
 
 import pytest
 
+from tests.integrations.mcp.ai_agent import AGENTS, AiAgent
 from tests.integrations.mcp.gateway import Gateway, Raw, responded
 from tests.integrations.mcp.peers import HERE, Server, is_alive, text_of
 from tests.support import harness
-from tests.support.harness import DOMAIN, LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once
+from tests.support.harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, kill_at_once
 from tests.support.steady import steady_requests
 
-AGENTS = f"spiffe://{DOMAIN}/agent/*"
 RULE = {"requesters": [AGENTS], "approval": {"automatic": True}}
 POLICY = {
     "policy": "jobs",
@@ -37,7 +35,6 @@ POLICY = {
         RULE | {"name": "tools", "resources": ["mcp/*"], "actions": ["call"]},
     ],
 }
-numbers = itertools.count()
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -57,48 +54,6 @@ def stop_access(*command, code=0):
     return cluster.lapse("operator", *command, "--reason", "enough", code=code)
 
 
-class Agent:
-    """An AI agent with its own task. It presents its certificate to a gateway with TLS, and otherwise a token."""
-
-    def __init__(self, gateway):
-        self.gateway, self.user = gateway, f"a{next(numbers)}"
-        self.subject = f"spiffe://{DOMAIN}/agent/{self.user}"
-        cluster.pki.issue(self.user, f"agent/{self.user}")
-        self.task = self.request("*", "connect").id
-        self.token = cluster.lapse(self.user, "token", self.task).stdout.strip()
-        gateway.catch_up(self.task, self.user)
-
-    def request(self, tool, action="call", duration_ms=3_000_000):
-        resource = f"mcp/{self.gateway.name}/{tool}"
-        return cluster.grants(
-            self.user, "Request", resource=resource, actions=[action], justification="work", duration_ms=duration_ms
-        ).grant
-
-    def grant(self, tool):
-        """Returns the AI agent's only grant for the tool."""
-        selected = {"subject": self.subject, "resource": f"mcp/{self.gateway.name}/{tool}"}
-        (grant,) = cluster.grants("operator", "List", filter=selected).grants
-        return grant.id
-
-    def begin(self, tool, **arguments):
-        raw = Raw(self.gateway, self.token)
-        message = raw.message("tools/call", name=tool, arguments=arguments)
-        if self.gateway.url.startswith("http:"):
-            return raw.begin(message)
-        certificate, key, ca = cluster.pki.files(self.user)
-        context = ssl.create_default_context(cafile=ca)
-        context.load_cert_chain(certificate, key)
-        connection = http.client.HTTPSConnection("127.0.0.1", raw.port, timeout=WAIT_TIMEOUT_S, context=context)
-        connection.request("POST", "/mcp", json.dumps(message), {"Content-Type": "application/json"})
-        return connection
-
-    def call(self, tool, **arguments):
-        return text_of(Raw.finish(self.begin(tool, **arguments)).result)
-
-    def start_job(self):
-        return int(self.call("job", tag=f"{self.user}-job"))
-
-
 class WithServer(unittest.TestCase):
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir=cluster.dir)))
@@ -116,7 +71,7 @@ class WithServer(unittest.TestCase):
     @contextlib.contextmanager
     def bystander_at(self, gateway):
         """A second AI agent has a server, a running call and steady requests, and is revoked after the block."""
-        agent = Agent(gateway)
+        agent = AiAgent(gateway)
         server, waiting = agent.call("pid"), self.begin_waiting(agent)
         with steady_requests(lambda: self.assertEqual(agent.call("pid"), server)):
             yield
@@ -141,11 +96,11 @@ class Jobs(WithServer):
         }
         for name, tls in ("token", False), ("certificate", True):
             gateway = self.start(name, tls=tls)
-            bystander = Agent(gateway)
+            bystander = AiAgent(gateway)
             server, waiting = bystander.call("pid"), self.begin_waiting(bystander)
             for kind, command in commands.items():
                 with self.subTest(name=name, kind=kind):
-                    agent = Agent(gateway)
+                    agent = AiAgent(gateway)
                     job, own_server = agent.start_job(), agent.call("pid")
                     self.assertTrue(is_alive(job))
                     self.assertIn("Supervised: the process tree", stop_access(*command(agent)).stdout)
@@ -155,7 +110,7 @@ class Jobs(WithServer):
             self.assertEqual(cluster.exposures(f"mcp-{name}"), [])
 
     def test_G5_the_job_of_a_last_use_can_be_revoked_and_the_ai_agent_cannot_undo_that(self):
-        agent = Agent(self.start("once"))
+        agent = AiAgent(self.start("once"))
         job, server = agent.start_job(), agent.call("pid")
         self.assertEqual(agent.call("pid"), server)
         stop_access("revoke", "--subject", agent.subject, "--resource", "mcp/once/job")
@@ -164,7 +119,7 @@ class Jobs(WithServer):
         self.assertEqual(again.manual_approval_reason, "the same access was denied or revoked before")
 
     def test_G3_a_valid_call_does_not_keep_the_job_of_an_ended_grant_running(self):
-        agent = Agent(self.start("expiry", tls=True))
+        agent = AiAgent(self.start("expiry", tls=True))
         self.begin_waiting(agent)
         grant = agent.request("job")
         agent.gateway.catch_up(grant.id, agent.user)
@@ -180,7 +135,7 @@ class Jobs(WithServer):
             eventually("the tool runs", (self.directory / "cancelled.running").exists)
 
     def test_the_grant_of_a_cancelled_call_is_extended_while_its_server_runs_a_valid_call(self):
-        agent = Agent(self.start("extended", has_bystander=False, more="[access]\nduration-ms = 8000\n"))
+        agent = AiAgent(self.start("extended", has_bystander=False, more="[access]\nduration-ms = 8000\n"))
         self.cancel_waiting(agent, "wait")
         first, waiting = agent.grant("wait"), self.begin_waiting(agent)
         expired = harness.messages("grant").EXPIRED
@@ -194,7 +149,7 @@ class Jobs(WithServer):
         self.finish_waiting(agent, waiting)
 
     def test_G3_a_valid_call_does_not_keep_a_cancelled_call_without_a_grant_running(self):
-        agent = Agent(self.start("cancelled", tls=True))
+        agent = AiAgent(self.start("cancelled", tls=True))
         server, _, grant = agent.call("pid"), self.begin_waiting(agent), agent.request("pause")
         agent.gateway.catch_up(grant.id, agent.user)
         self.cancel_waiting(agent, "pause")
@@ -209,7 +164,7 @@ class Jobs(WithServer):
     def test_G8_expensive_messages_get_only_a_share_of_the_loop_and_none_is_rejected(self):
         """The messages arrive while the gateway is frozen, so the order of the responses shows how it shares time."""
         gateway = self.start("share")
-        raw, other = Raw(gateway, Agent(gateway).token), Agent(gateway)
+        raw, other = Raw(gateway, AiAgent(gateway).token), AiAgent(gateway)
         server = other.call("pid")
         message = json.dumps({"jsonrpc": "2.0", "method": "unknown", "params": {"numbers": [0.5] * 40_000}})
         gateway.process.send_signal(signal.SIGSTOP)
@@ -230,7 +185,7 @@ class Jobs(WithServer):
     def test_G8_large_results_get_only_a_share_of_the_loop_and_do_not_delay_a_revocation(self):
         """Each of an AI agent's 16 servers returns a large result while the gateway is frozen."""
         gateway = self.start("results", has_bystander=False)
-        agent, other, flood = Agent(gateway), Agent(gateway), []
+        agent, other, flood = AiAgent(gateway), AiAgent(gateway), []
         server = other.call("pid")
         for tag in range(16):
             raw = Raw(gateway, agent.token).initialize()
@@ -253,12 +208,12 @@ class Jobs(WithServer):
         stop_access("revoke", agent.task)
 
     def test_G8_a_result_with_too_many_values_is_not_parsed(self):
-        agent = Agent(self.start("values"))
+        agent = AiAgent(self.start("values"))
         self.assertEqual(len(Raw.finish(agent.begin("pid", values=1000)).result["a"]), 1000)
         self.assertIn("too many values", agent.call("pid", values=500_000))
 
     def test_a_server_is_restarted_above_the_limit_of_retained_sessions_after_its_valid_calls_have_finished(self):
-        agent = Agent(self.start("many", tls=True, more="[tool move]\nresource-suffix = ${names[]}\n"))
+        agent = AiAgent(self.start("many", tls=True, more="[tool move]\nresource-suffix = ${names[]}\n"))
         agent.gateway.catch_up(agent.request("move/*").id, agent.user)
         server, names = agent.call("pid"), [str(number) for number in range(512)]
         for batch in names[:256], names[256:511], names[:256]:
@@ -272,7 +227,7 @@ class Jobs(WithServer):
         self.assertEqual((is_alive(int(server)), cluster.exposures("mcp-many")), (False, []))
 
     def test_G3_a_job_does_not_outlive_its_grant_even_if_the_gateway_is_frozen(self):
-        agent = Agent(self.start("frozen", has_bystander=False, more="[access]\nrequests = no\n"))
+        agent = AiAgent(self.start("frozen", has_bystander=False, more="[access]\nrequests = no\n"))
         durations_ms = itertools.chain((3000, 10_000), itertools.repeat(30_000))
 
         def start_job():  # On a busy machine, the grant can expire before the call.
@@ -290,7 +245,7 @@ class Jobs(WithServer):
         gateway = self.start("orphan")
 
         def orphan_job():  # Retries, because one supervisor terminates the job if it outlives the other for too long.
-            agent = Agent(gateway)
+            agent = AiAgent(gateway)
             job, inner = agent.start_job(), parent_of(int(agent.call("pid")))
             supervisors = parent_of(inner), inner
             for pid in supervisors:
@@ -331,7 +286,7 @@ class Relays(WithServer):
         return [self.directory / "unknown", *self.relay[1:]]
 
     def revoke_running_call(self, gateway, code):
-        agent = Agent(gateway)
+        agent = AiAgent(gateway)
         server = agent.call("pid")
         self.begin_waiting(agent)
         done = stop_access("revoke", agent.task, code=code)
@@ -351,7 +306,7 @@ class Relays(WithServer):
     def test_G5_an_error_from_a_relay_ends_a_call_only_if_it_rejects_the_request(self):
         with Gateway(cluster, "timeout", self.relay) as gateway, self.bystander_at(gateway):
             for error, code in (-32602, 0), (-32001, 7):
-                agent = Agent(gateway)
+                agent = AiAgent(gateway)
                 server = agent.call("pid")
                 response = Raw.finish(agent.begin("wait", tag=agent.user, error={"code": error, "message": "failed"}))
                 self.assertEqual(response.error["code"], error)
@@ -369,7 +324,7 @@ class Relays(WithServer):
                 state = f"[point]\nstate-directory = {self.directory / name}\n"
                 gateway = Gateway(cluster, name, self.relay, more=state, lease_ms=3000).__enter__()
                 self.addCleanup(gateway.process.kill)
-                agent = Agent(gateway)
+                agent = AiAgent(gateway)
 
                 def start_call():  # On a busy machine, the short lease may expire, and the call is then rejected.
                     self.enterContext(contextlib.closing(agent.begin("wait", tag=name)))
@@ -429,7 +384,7 @@ class Containers(WithServer):
         eventually("the call succeeds", attempt, pause_s=0.2)
 
     def start_job(self, gateway):
-        agent = Agent(gateway)
+        agent = AiAgent(gateway)
         self.run_tool(agent, "job", tag="container")
         return agent
 
@@ -467,14 +422,14 @@ class Containers(WithServer):
     def test_G5_a_recreated_container_verifies_only_that_no_remote_call_was_running(self):
         server = self.enterContext(Server(self.directory))
         idle = self.start("remote", "idle", server.url("plain"))
-        agent = Agent(idle)
+        agent = AiAgent(idle)
         self.run_tool(agent, "echo", tag="finished")
         eventually("the call has finished", lambda: idle.metric("lapse_mcp_calls") == 0)
         self.kill(idle)
         busy = self.start("remote", "busy", server.url("plain"))
         self.assert_resolved("idle", agent)
 
-        agent = Agent(busy)
+        agent = AiAgent(busy)
         self.addCleanup(server.release, "remote")
 
         def runs():
@@ -487,7 +442,7 @@ class Containers(WithServer):
         self.assertIn("calls of an earlier gateway may still be running", last.log())
         self.assertIn("NOT ENDED: busy", stop_access("revoke", agent.task, code=7).stderr)
         self.kill(last)
-        bystander = Agent(self.start("remote", "latest", server.url("plain")))
+        bystander = AiAgent(self.start("remote", "latest", server.url("plain")))
         cluster.lapse("operator", "revoke", bystander.task, "--reason", "enough", code=None)
         eventually("the next successor resolves the idle gateway", lambda: not cluster.exposures("last"))
         self.assertTrue(cluster.exposures("busy"))

@@ -5,7 +5,6 @@ configuration even if it crashes. This requires root."""
 
 import contextlib
 import functools
-import http.client
 import json
 import os
 import pathlib
@@ -27,6 +26,7 @@ from tests.support import documents, harness
 from tests.support.harness import BUILD, LAPSE, Cluster, as_user, eventually, free_ports
 from tests.integrations.common.mariadb import Mariadb, is_installed
 from tests.integrations.probe.prober import FAULT, RIGHT, Prober
+from tests.support.proxies import Process, fetch
 from tests.support.steady import steady_requests
 
 
@@ -106,12 +106,14 @@ def is_alive(pid):
     return stat.rpartition(")")[2].split()[0] not in "ZX"
 
 
-class Agent:
+class HostAgent(Process):
+    """An agent that serves only pam_lapse, on its local socket."""
+
     def __init__(self, cluster):
+        super().__init__("agent", cluster.dir)
         self.cluster, self.dir = cluster, cluster.dir
-        self.socket, self.state, self.log_path = self.dir / "local.sock", self.dir / "sessions", self.dir / "agent.log"
+        self.socket, self.state = self.dir / "local.sock", self.dir / "sessions"
         (self.http_port,) = free_ports(1)
-        self.process = None
         self.write_config()
 
     def write_config(self, lease_ms=10000, more=""):
@@ -138,41 +140,20 @@ state = {self.state}
         )
 
     def start(self, *prefix):
-        with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(
-                [*prefix, str(LAPSE), "agent", "--config", str(self.dir / "agent.conf")],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
+        self.args = [*prefix, LAPSE, "agent", "--config", self.dir / "agent.conf"]
+        super().start()
         eventually("the agent decides", self.is_ready)
         return self
 
     def is_ready(self):
         assert self.process.poll() is None, self.log()[-3000:]
-        connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=60)
-        try:
-            connection.request("GET", "/readyz")
-            return connection.getresponse().status == 200
-        except OSError:
-            return False
-        finally:
-            connection.close()
+        return fetch(self.http_port, "/readyz")[0] == 200
 
     def stop(self, sig=signal.SIGTERM):
-        if self.process is None:
-            return
-        if self.process.poll() is None:
-            self.process.send_signal(signal.SIGCONT)
-            self.process.send_signal(sig)
-        code = self.process.wait(harness.WAIT_TIMEOUT_S)
-        self.process = None
-        assert sig != signal.SIGTERM or code == 0, f"the agent exited {code}:\n{self.log()[-4000:]}"
+        code = super().stop(sig)
+        assert sig != signal.SIGTERM or not code, f"the agent exited {code}:\n{self.log()[-4000:]}"
 
-    def log(self):
-        return harness.read_log(self.log_path, self.process)
-
-    def send(self, text):
+    def request(self, text):
         """Sends one datagram to the agent and returns the response."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s:
             s.settimeout(60)
@@ -235,7 +216,7 @@ class PamTest(unittest.TestCase):
         cls.cluster = Cluster().__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.cluster.dir.chmod(0o755)
-        cls.agent = Agent(cls.cluster)
+        cls.agent = HostAgent(cls.cluster)
         cls.addClassCleanup(cls.agent.stop)
         cls.addClassCleanup(lambda: os.environ.get("LAPSE_LOGS") and print(cls.agent.log(), file=sys.stderr))
         cls.write_services()
@@ -299,7 +280,7 @@ Defaults:sys pam_service=lapse-test-account
             **fields,
         )
         grant = self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id, comment="go ahead").grant
-        self.agent.send(
+        self.agent.request(
             {"op": "check", "subject": "user:x", "resource": resource, "action": action, "revision": grant.revision}
         )
         self.addCleanup(self.revoke_quietly, grant)
@@ -645,7 +626,7 @@ Defaults:sys pam_service=lapse-test-account
         ssh, grant = self.sshd(), self.grant("root", "host/ssh", "ssh", max_uses=1)
         session = Session(self, "last-use", *ssh)
         begin = {"op": "session_begin", "subject": "user:root", "resource": "host/ssh", "action": "ssh"}
-        self.assertEqual(self.agent.send(begin | {"grant": grant.id, "end_processes": False})["reason"], "USED_UP")
+        self.assertEqual(self.agent.request(begin | {"grant": grant.id, "end_processes": False})["reason"], "USED_UP")
         self.assertEqual(session.alive(), session.pids())
         self.revoke(grant)
         self.assertEqual(session.alive(), [])
@@ -1482,10 +1463,10 @@ UseDNS no
             (b'{"op": "check", "op": "session_end"}', "duplicate"),
             (b"x" * 5000, "the limit is 4096 bytes"),
         ):
-            response = self.agent.send(output)
+            response = self.agent.request(output)
             self.assertIn("error", response, output)
             self.assertIn(hint, response["message"], output)
-        response = self.agent.send(check)
+        response = self.agent.request(check)
         self.assertEqual((response["permit"], response["reason"]), (False, "NO_GRANT"))
 
     def test_one_process_has_one_session(self):
@@ -1497,24 +1478,24 @@ UseDNS no
             "action": "login",
             "end_processes": False,
         }
-        first = self.agent.send(begin)
+        first = self.agent.request(begin)
         self.assertTrue(first["permit"], first)
-        second = self.agent.send({**begin, "end_processes": True})
+        second = self.agent.request({**begin, "end_processes": True})
         self.assertEqual((second["permit"], second["reason"]), (False, "SESSION_REFUSED"), second)
         self.assertIn("already has a session", second["detail"])
-        self.assertEqual(self.agent.send({"op": "session_end", "session": first["session"]}), {"ended": True})
+        self.assertEqual(self.agent.request({"op": "session_end", "session": first["session"]}), {"ended": True})
 
     def test_while_one_user_is_at_the_session_limit_others_are_admitted(self):
         begin = {"op": "session_begin", "resource": "host/full", "action": "login", "end_processes": False}
         for user in "dev1", "dev2":
             self.grant(user, "host/full", "login")
-        responses = [self.agent.send({**begin, "subject": "user:dev1"})]
+        responses = [self.agent.request({**begin, "subject": "user:dev1"})]
         while responses[-1]["permit"] and len(responses) < 600:
-            responses.append(self.agent.send({**begin, "subject": "user:dev1"}))
+            responses.append(self.agent.request({**begin, "subject": "user:dev1"}))
         refused = responses.pop()
-        responses.append(self.agent.send({**begin, "subject": "user:dev2"}))
+        responses.append(self.agent.request({**begin, "subject": "user:dev2"}))
         for response in responses:
-            self.agent.send({"op": "session_end", "session": response.get("session", "")})
+            self.agent.request({"op": "session_end", "session": response.get("session", "")})
         self.assertTrue(responses[-1]["permit"], responses[-1])
         self.assertIn("user:dev1 has reached the limit of 512 sessions", refused.get("detail", ""))
 
@@ -1527,7 +1508,7 @@ UseDNS no
 
             def served():
                 try:
-                    return self.agent.send(check).get("reason") == "NO_GRANT"
+                    return self.agent.request(check).get("reason") == "NO_GRANT"
                 except OSError:
                     return False
 
