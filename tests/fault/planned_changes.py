@@ -216,12 +216,12 @@ class ChangeScenario:
         long_log.approve_load_automatically(self.cluster)
         long_log.add_grants(self.cluster, 15_000, "x" * 1000)
         index = self.status().commit_index
-        eventually("the node has the log", lambda: node.metric("lapse_raft_applied_index") >= index)
+        eventually("the node has the log", lambda: node.has_reached("lapse_raft_applied_index", index))
         node.kill()
         self.switch(node, "FAILING_AUDIT").unlink()
         self.enable(self.switch(node, "HUNG_AUDIT"))
         node.start()
-        eventually("the replay has started", lambda: node.metric("lapse_raft_applied_index"))
+        eventually("the replay has started", lambda: node.has_reached("lapse_raft_applied_index", 1))
 
     def inject(self, position, fault):
         node, host = self.nodes[position], self.hosts[position]

@@ -33,7 +33,7 @@ class ClusterCrashes(unittest.TestCase):
 
     def wait_for_records(self):
         for node in self.cluster.nodes:
-            eventually(f"node {node.id} has written its records", lambda: node.metric("lapse_audit_lag_revisions") == 0)
+            self.cluster.wait_for_audit(node)
 
     def revoke_until_killed(self, node):
         self.cluster.renew("dev1", node)

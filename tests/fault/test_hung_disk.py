@@ -103,9 +103,9 @@ class HungDisk(unittest.TestCase):
 
             def another_has_committed():
                 self.assertGreater(earliest_ms(), later_ms)
-                return all(node.metric("lapse_raft_applied_index") > applied for node in others)
+                return all(node.has_reached("lapse_raft_applied_index", applied + 1) for node in others)
 
-            applied = old.metric("lapse_raft_applied_index")
+            applied = cluster.status(old).applied_index
             self.slow.touch()
             old.kill()
             eventually("a new leader has committed", another_has_committed)

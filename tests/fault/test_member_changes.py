@@ -65,13 +65,13 @@ class MemberChanges(unittest.TestCase):
             ["prefer", "--clear"],
             ["upgrade"],
         ]
-        applied = survivor.metric("lapse_raft_applied_index")
+        index = self.cluster.status(self.leader).applied_index + 1
         self.slow_disks.touch()  # This prolongs the time between the election and the new leader's first commit.
         self.leader.kill()
         with concurrent.futures.ThreadPoolExecutor(len(commands) + 1) as pool:
             results = [pool.submit(self.command, *command) for command in commands]
             set_time = pool.submit(self.command, "set-time", "now", code=None)
-            eventually("a new leader has committed", lambda: survivor.metric("lapse_raft_applied_index") > applied)
+            eventually("a new leader has committed", lambda: survivor.has_reached("lapse_raft_applied_index", index))
             self.slow_disks.unlink()
         self.assertEqual([str(result.exception()) for result in results if result.exception()], [])
         self.assertIn("Node 4 was added", results[0].result())

@@ -365,9 +365,9 @@ class DiskFull(unittest.TestCase):
         with self.cluster as cluster:
 
             def is_log_idle():
-                index = self.victim.metric("lapse_raft_applied_index")
+                index = cluster.status(self.victim).applied_index
                 time.sleep(idle_entry_s + 2)
-                return self.victim.metric("lapse_raft_applied_index") == index
+                return cluster.status(self.victim).applied_index == index
 
             for node in full:
                 self.fill(2 * MIB, node)

@@ -60,7 +60,7 @@ class Replay(unittest.TestCase):
         )
 
         eventually("a paced replay", self.restart_with_a_late_writer)
-        eventually("the gap is filled", lambda: node.metric("lapse_audit_revision") > revision)
+        eventually("the gap is filled", lambda: node.has_reached("lapse_audit_revision", revision + 1))
         eventually("the loss is withdrawn", lambda: node.metric("lapse_audit_lost_records") == 0)
         self.assertEqual(long_log.read_revoked_ids(cluster, revision), {self.grant.id})
         eventually("the log is compacted", lambda: list(node.dir.glob("*.snapshot")))

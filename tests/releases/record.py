@@ -161,7 +161,7 @@ def record_api(release, expected):
         revision = int(expected["status"]["revision"]) + 4
         eventually("the agent allows access", lambda: is_allowed(port, "recorded/on-wire"))
         # The agent reports the use from a timer. If that write overlapped a call, the replayed revisions could differ.
-        eventually("the use is recorded", lambda: cluster.node.metric("lapse_revision") > revision)
+        eventually("the use is recorded", lambda: cluster.node.has_reached("lapse_revision", revision + 1))
         cluster.lapse("ops", "check", SUBJECT, "recorded/on-wire", "read")
         cluster.lapse("oncall", "lock", "subject", SUBJECT, "--reason", "recording", "--yes", code=2)
         # A generated exposure may match, which causes code 7.
@@ -204,7 +204,7 @@ def record_peer(release, expected, snapshot):
         (status,) = cluster.query("cluster", "status")
         eventually(
             "node 2 has applied every entry",
-            lambda: follower.metric("lapse_raft_applied_index") >= int(status["applied_index"]),
+            lambda: follower.has_reached("lapse_raft_applied_index", int(status["applied_index"])),
         )
         return {
             "cluster": cluster_id,

@@ -3,11 +3,12 @@
 import os
 import subprocess
 import sys
+import types
 
 import pytest
 
 from tests.support.discover import list_meson_tests
-from tests.support.harness import ROOT
+from tests.support.harness import ROOT, Node
 from tests.support.namespaces import require_own_network
 
 HEADER = """import contextlib, os, subprocess, tempfile, unittest, pytest
@@ -145,6 +146,15 @@ def test_long_cases_are_deselected_unless_they_are_requested(run_planted):
     )
     assert " 1 passed, 1 deselected in " in run_planted(*sources)[1]
     assert " 2 passed in " in run_planted(*sources, LAPSE_LONG="1")[1]
+
+
+@pytest.mark.parametrize("gauge", ["lapse_revision", "lapse_audit_lag_revisions", "lapse_raft_applied_index"])
+def test_a_revision_or_an_index_is_not_read_from_a_gauge(gauge):
+    node = Node(types.SimpleNamespace(dir=ROOT), 1, (0, 0, 0))
+    node.http = lambda path: (200, f"{gauge} 7\n")
+    assert node.has_reached(gauge, 7) and not node.has_reached(gauge, 8)
+    with pytest.raises(AssertionError, match="lags"):
+        node.metric(gauge)
 
 
 def test_directories_and_markers_determine_the_meson_tests(tmp_path):

@@ -15,6 +15,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import signal
 import socket
@@ -371,7 +372,16 @@ class Node:
             return 0, ""
 
     def metric(self, name):
-        """Returns the value of a metric, or None. `name` includes the labels, as on the metrics page."""
+        """Returns the value of a metric, or None. `name` includes the labels, as on the metrics page. Refuses to read a
+        revision or an index, because a node updates its gauges only every 100 ms."""
+        assert not re.search("revision|index", name), f"{name} lags; use Cluster.status or Node.has_reached"
+        return self._read_metric(name)
+
+    def has_reached(self, gauge, value):
+        """Returns whether the gauge of a revision or an index is at least `value`. A lag only delays that result."""
+        return (self._read_metric(gauge) or 0) >= value
+
+    def _read_metric(self, name):
         for line in self.http("/metrics")[1].splitlines():
             if line.startswith(name + " "):
                 return float(line.split()[1])
@@ -684,6 +694,12 @@ class Cluster:
     def followers(self):
         leader = self.leader()
         return [node for node in self.alive() if node is not leader]
+
+    def wait_for_audit(self, node):
+        """Waits until the node's audit database has the records of all completed writes, and returns their revision."""
+        revision = self.call("operator", "Cluster", "Status", self.leader()).revision
+        eventually(f"node {node.id} has its audit records", lambda: node.has_reached("lapse_audit_revision", revision))
+        return revision
 
     def assert_one_history(self):
         """Asserts G2: all running nodes have the same digest at the same applied index."""

@@ -206,7 +206,7 @@ class GrantLifecycle(unittest.TestCase):
         self.assertEqual(check(b"", timeout=30), b"\x08\x01")
         self.assertEqual(self.cluster.nodes[0].http("/healthz")[0], 200)
         self.assertEqual(self.cluster.nodes[0].http("/readyz")[0], 200)
-        self.assertGreater(self.cluster.nodes[0].metric("lapse_revision"), 0)
+        eventually("the revision is exported", lambda: self.cluster.nodes[0].has_reached("lapse_revision", 1))
         self.assertEqual(self.cluster.nodes[0].http("/nothing")[0], 404)
 
     def test_metrics_record_latencies(self):

@@ -108,10 +108,8 @@ class Failover(unittest.TestCase):
             revoke(3)
             node.start()
             cluster.wait_ready()
-            eventually(
-                "the node has caught up",
-                lambda: node.metric("lapse_revision") == cluster.leader().metric("lapse_revision"),
-            )
+            revision = cluster.assert_one_history().revision
+            eventually("the node's metrics have caught up", lambda: node.has_reached("lapse_revision", revision))
             self.assertEqual(counts(node), (0, 0, 0))
             revoke(2)
             eventually("the node counts the new revocations", lambda: counts(node) == (2, 0, 0))

@@ -103,7 +103,7 @@ class LargeBatches(WithLink):
         committed_s = time.monotonic() - began
         _, returned_ns = revocation.result()
         self.verdicts.revoked(urgent, returned_ns, [probe])
-        revision = node.metric("lapse_revision")
+        revision = self.cluster.status(node).revision
         eventually("the point has received the batch", lambda: probe.status()["revision"] >= revision)
         print(
             f"{self.GRANTS} grants of {last.ByteSize()} bytes: committed in {committed_s:.1f} s, received in "

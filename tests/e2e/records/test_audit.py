@@ -46,17 +46,6 @@ def rows(node):
     return found
 
 
-def wait_for_complete_audit(node, at_least):
-    """Waits until the node's audit database has caught up with its store, and returns that revision. The gauges are
-    updated only periodically, so they can be equal at a revision before `at_least`."""
-
-    def attempt():
-        revision, store = node.metric("lapse_audit_revision"), node.metric("lapse_revision")
-        return revision == store and revision >= at_least and int(revision)
-
-    return eventually(f"the audit of node {node.id} is complete", attempt)
-
-
 def chain(records):
     """Computes the hash after all records from their bytes alone (docs/design/audit.md#the-hash-chain)."""
     head = bytes(32)
@@ -74,9 +63,9 @@ class Audit(unittest.TestCase):
         return [m.record for m in reported if m.HasField("record")], [m.head for m in reported if m.HasField("head")]
 
     def assert_equal_databases(self, cluster):
-        status = cluster.assert_one_history()
+        cluster.assert_one_history()
         for node in cluster.alive():
-            wait_for_complete_audit(node, status.revision)
+            cluster.wait_for_audit(node)
         first = rows(cluster.alive()[0])
         self.assertEqual([row[0] for row in first], list(range(1, len(first) + 1)), "revisions must have no gaps")
         for node in cluster.alive()[1:]:
@@ -209,7 +198,7 @@ class Audit(unittest.TestCase):
             for i in range(10):
                 cluster.request_active(resource=f"flip/{i}")
             node = cluster.followers()[0]
-            wait_for_complete_audit(node, cluster.assert_one_history().revision)
+            cluster.wait_for_audit(node)
             node.kill()
             # A careful attacker would use SQL, which leaves the database file valid.
             with sqlite3.connect(node.dir / "audit/000000000001.db") as db:
@@ -231,7 +220,7 @@ class Audit(unittest.TestCase):
     def test_nodes_that_sign_different_records_are_not_healthy(self):
         with Cluster() as cluster:
             node = cluster.followers()[0]
-            wait_for_complete_audit(node, cluster.assert_one_history().revision)
+            cluster.wait_for_audit(node)
             segment = f"file:{node.dir}/audit/000000000001.db?mode=rw"
 
             def is_reported():
@@ -442,7 +431,7 @@ class FullDisk(unittest.TestCase):
         revoked = cluster.grants(
             "oncall", "Revoke", grant_id=grant.id, reason="the disk is full, access ends all the same"
         )
-        self.assertEqual(wait_for_complete_audit(node, revoked.revision), revoked.revision)
+        self.assertEqual(cluster.wait_for_audit(node), revoked.revision)
         filler.unlink()
         eventually("the disk has free space again", lambda: node.metric("lapse_audit_full") == 0)
         self.assertTrue(cluster.request_active().id)

@@ -44,7 +44,7 @@ class Replacement(unittest.TestCase):
         for node in cluster.nodes:
             node.kill(signal.SIGTERM)
         holder.start()
-        eventually("the audit database is open", lambda: holder.metric("lapse_audit_revision"))
+        eventually("the audit database is open", lambda: holder.has_reached("lapse_audit_revision", 1))
         self.set_catalog_version(holder, 0)
         for node in others:
             shutil.rmtree(node.dir / "audit")

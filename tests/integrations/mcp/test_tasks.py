@@ -58,8 +58,7 @@ class Member:
     def __init__(self, user):
         self.grant = request(user, "mcp/db/*", "connect")
         self.raw = Raw(gateway, cluster.output(user, "token", self.grant).strip())
-        revision = cluster.grants(user, "Get", grant_id=self.grant).grant.revision
-        eventually("the gateway has caught up", lambda: gateway.metric("lapse_guard_revision") >= revision)
+        gateway.catch_up(self.grant, user)
 
     def call(self, tool, tag):
         """Calls the tool, and returns the text that the model would read."""
