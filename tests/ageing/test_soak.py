@@ -71,7 +71,6 @@ class Application:
 
     def __init__(self, cluster, name):
         self.agent = Agent(cluster, name, cluster.nodes, True, point="termination = sessions\nlease-ms = 60000").start()
-        eventually(f"{name} is ready", lambda: fetch(self.agent.port, "/readyz")[0] == 200)
         self.stream = http.client.HTTPConnection("127.0.0.1", self.agent.port)
         self.stream.request("GET", "/v1/connections?version=2&program=soak")
         events = (json.loads(line[len("data:") :]) for line in self.stream.getresponse() if line.startswith(b"data:"))
@@ -103,7 +102,7 @@ class Soak(unittest.TestCase):
         self.addCleanup(self.cluster.__exit__, None, None, None)
         self.cluster.make()
         for node in self.cluster.nodes:
-            node.start()
+            node.launch()
         eventually("a leader is elected", self.advance_until_ready, pause_s=0.5)
         for user, roles in {"dev1": ["requester"], "proxy1": ["enforcer"]}.items():
             self.cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal(user), "roles": roles})

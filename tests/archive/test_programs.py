@@ -89,7 +89,7 @@ class Programs(unittest.TestCase):
         grant, leader = self.cluster.request_active(resource="db/prod/failover"), self.cluster.leader()
         leader.kill()
         self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "done")
-        eventually("the node has restarted", leader.start().is_ready)
+        leader.start()
         self.cluster.assert_one_history()
         self.assertIn("REVOKED", self.cluster.output("dev1", "get", grant.id, node=leader))
 
@@ -160,7 +160,7 @@ class Programs(unittest.TestCase):
             with self.subTest(bundle), self.system_file(bundle, ca.read_text()):
                 for node in self.cluster.nodes:  # A node selects the file when it starts.
                     node.kill()
-                    node.start()
+                    node.launch()
                 self.cluster.wait_ready()
                 self.cluster.apply_issuer(issuer)
                 person = Person(self.cluster, f"dev1-{i}")

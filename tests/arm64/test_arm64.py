@@ -114,7 +114,6 @@ def test_a_cluster_with_one_arm64_node_has_one_history():
         for node in first, second:
             node.kill()
             node.start()
-            eventually("the node is ready", node.is_ready)
             lead_and_write(cluster, node)
             cluster.assert_one_history()
             assert node.metric("lapse_snapshots_installed_total") == node.metric("lapse_audit_corrupt_total") == 0

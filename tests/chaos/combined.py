@@ -117,7 +117,7 @@ class CombinedFaults:
             cluster.pki.issue(f"node{new.id}", f"lapse/node/{new.id}", [new.host, "localhost"])
             cluster_id = cluster.call("operator", "Cluster", "Status", others[0]).cluster
             harness.run(LAPSED, "join", "--cluster", cluster_id, "--node-id", new.id, "--data-dir", new.dir)
-            member.program = cluster.nodes[cluster.nodes.index(old)] = new.start()
+            member.program = cluster.nodes[cluster.nodes.index(old)] = new.launch()
         with self.counting_overlap("joins"):
             self.operate("cluster", "add-node", new.id, f"{new.host}:{new.peer_port}")
             with self.faults.freeze(member):  # The node may still be fetching the audit log.

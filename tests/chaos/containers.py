@@ -31,11 +31,11 @@ class Container(Process):
         self.command, self.number = program.args, 1
         config.write_text(config.read_text().replace(f"id = {self.name}\n", "id = ${hostname}\n"))
 
-    def start(self):
+    def launch(self):
         script = f'echo {self.name}-{self.number} >/proc/sys/kernel/hostname && exec "$@"'
         self.args = ["unshare", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", script, "-"]
         self.args += self.command
-        super().start()
+        super().launch()
         # Process 1 discards signals until it has started the program as its child.
         eventually(f"{self.name} starts", lambda: self.process.poll() is not None or self.find_pids()[1:])
         return self
@@ -61,9 +61,9 @@ class Sidecar(Process):
         super().__init__(name, directory)
         self.write_config, self.number = write_config, 1
 
-    def start(self):
+    def launch(self):
         self.args = [str(LAPSE), "agent", "--config", str(self.write_config(f"{self.name}-{self.number}"))]
-        return super().start()
+        return super().launch()
 
 
 def create_nodejs_example(directory, agent_port, port, target_port):

@@ -59,7 +59,7 @@ class Member:
 
     def start(self):
         with self.place.entered():
-            self.program.start()
+            self.program.launch()
 
     def stop(self, number):
         """Sends the signal, waits for the process and returns its exit code."""

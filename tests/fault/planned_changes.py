@@ -191,7 +191,7 @@ class ChangeScenario:
         run(LAPSED, "join", "--cluster", self.status().cluster, "--node-id", node.id, "--data-dir", node.dir)
         self.place(node, host)
         node.place.append(f"LAPSED_NODE_JOIN={cluster.members}")
-        cluster.nodes.append(node.start())
+        cluster.nodes.append(node.launch())
         eventually("the new node is running", lambda: node.http("/healthz")[0])
         return node
 
@@ -220,7 +220,7 @@ class ChangeScenario:
         node.kill()
         self.switch(node, "FAILING_AUDIT").unlink()
         self.enable(self.switch(node, "HUNG_AUDIT"))
-        node.start()
+        node.launch()
         eventually("the replay has started", lambda: node.has_reached("lapse_raft_applied_index", 1))
 
     def inject(self, position, fault):
@@ -228,7 +228,7 @@ class ChangeScenario:
         match fault:
             case "dead":
                 node.kill()
-                self.repairs.callback(node.start)
+                self.repairs.callback(node.launch)
             case "frozen":
                 node.pause()
                 self.repairs.callback(lambda: node.process and node.resume())
@@ -249,7 +249,7 @@ class ChangeScenario:
             case "previous":
                 node.kill()
                 node.program = self.previous_lapsed
-                node.start()
+                node.launch()
                 eventually("the old node is ready", lambda: position not in self.model.voters or node.is_ready())
 
     def wait_for_detection(self):
@@ -291,7 +291,7 @@ class ChangeScenario:
         for position in sorted(self.model.nodes - self.model.having(*NOT_STORING)):
             self.nodes[position].kill()
             self.assert_serving()
-            self.nodes[position].start()
+            self.nodes[position].launch()
 
     def check_hand_over(self):
         """The successor starts the next term as a candidate, which a node without a majority does in no other case."""

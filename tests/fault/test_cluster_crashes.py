@@ -74,7 +74,7 @@ class ClusterCrashes(unittest.TestCase):
             self.assertEqual(list(cluster.dir.glob("node*/*.snapshot")), [], "the whole log is replayed")
             began = time.monotonic()
             for node in cluster.nodes:
-                node.start()
+                node.launch()
             cluster.wait_ready()
             print(
                 f"all nodes are ready after {time.monotonic() - began:.1f} s, with {bystander.revision} events",

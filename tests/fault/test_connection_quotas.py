@@ -122,7 +122,7 @@ class ConnectionQuotas(unittest.TestCase):
             node = self.cluster.followers()[0]
             node.kill(15)
             began = time.monotonic()
-            node.start()
+            node.launch()
             eventually("the point has returned to the near node", node.is_ready)
             took = time.monotonic() - began
         finally:

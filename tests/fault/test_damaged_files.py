@@ -219,7 +219,7 @@ def test_the_table_must_have_every_file(cluster):
 @pytest.mark.parametrize("kind, damage, state", ROWS)
 def test_G9_a_damaged_file_causes_no_wrong_answer_and_no_silent_loss(cluster, kind, damage, state):
     victim, partner, absent = cluster.nodes
-    for node in victim.start(), partner.start():
+    for node in victim.launch(), partner.launch():
         eventually(f"node {node.id} is ready", node.is_ready)
     revoke_new_grant(cluster, partner, "revoked")
     records, public_key = read_log(cluster, partner), (victim.dir / "audit.pub").read_bytes()
@@ -245,13 +245,13 @@ def test_G9_a_damaged_file_causes_no_wrong_answer_and_no_silent_loss(cluster, ki
         victim.kill()
     partner.kill()
 
-    victim.start(), absent.start()
+    victim.launch(), absent.launch()
     eventually("the victim is ready or exits", lambda: has_exited(victim) or victim.http("/readyz")[0] == 200)
     serving = victim
     if has_exited(victim):
         assert victim.wait_exit() in REFUSALS and damage in KINDS[kind].refusals
         assert path.name in victim.log().splitlines()[-1]
-        serving = partner.start()
+        serving = partner.launch()
     assert not is_allowed(cluster, serving, "revoked") and is_allowed(cluster, serving, "bystander")
     assert_log_starts_with(cluster, serving, records)
     revoke_new_grant(cluster, serving, "later")

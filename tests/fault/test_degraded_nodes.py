@@ -178,7 +178,7 @@ class DegradedNodes(unittest.TestCase):
         labels = [{"key": f"key{i}", "value": "v" * 250} for i in range(16)]
         missing = sum(self.request(labels=labels).grant.ByteSize() for _ in range(700))
         self.link.bytes_per_second, self.link.carried = 1e6, 0
-        self.faulty.start()
+        self.faulty.launch()
         self.wait_for_voters()
         self.assertGreater(self.link.carried, 0.9 * missing)
         self.assertLess(self.link.carried, 1.2 * missing)

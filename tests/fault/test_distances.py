@@ -81,7 +81,7 @@ class Distances(WithProbes):
         denials = point.slot(grant).denials
         near.kill()
         eventually("the point is connected to a distant node", lambda: FAR in point.status()["endpoint"])
-        near.start()
+        near.launch()
         eventually(
             "the point has returned to the near node", lambda: point.status()["endpoint"] == near.endpoint, pause_s=0.5
         )

@@ -104,7 +104,7 @@ class Members(unittest.TestCase):
 
         self.dns.delay_s = math.inf
         for node in cluster.nodes:
-            node.start()
+            node.launch()
         cluster.wait_ready()
         agent.start()
         eventually("the restarted agent holds a lease", is_deciding)
@@ -123,7 +123,7 @@ class Members(unittest.TestCase):
             path.write_bytes(b"lapse1.example.org 127.0.\0\xff")
 
         self.dns.delay_s = SLOW_S
-        node.start()
+        node.launch()
         self.assertIn(f"ignoring the DNS cache: line 1 of {cluster.command_cache}", cluster.list_grants().stderr)
         eventually("the node has rejoined", node.is_ready)
         self.assertIn("ignoring the DNS cache", node.log())
@@ -148,7 +148,6 @@ class Members(unittest.TestCase):
         moved.host = "127.0.1.9"
         self.dns.zone[name_of(moved)] = [moved.host]
         moved.start()
-        eventually("the moved node has rejoined", moved.is_ready)
         for node in others:
             self.wait_cached(node, moved)
 

@@ -65,7 +65,7 @@ class Exhaustion(unittest.TestCase):
         with cluster:
             cluster.apply_issuer(issuer)
             node.kill(signal.SIGTERM)  # After a restart, the issuer has no thread yet.
-            eventually("the node is ready", node.start().is_ready)
+            node.start()
             dev1 = Person(cluster, "dev1")
 
             switch.touch()

@@ -300,7 +300,6 @@ class Floods(unittest.TestCase):
         for node in self.cluster.followers():
             self.assertEqual(node.kill(15), 0)
             node.start()
-            eventually("ready again", node.is_ready)
             there = {grant.id: grant for grant in self.all_pages(node)}
             self.assertLessEqual(made, set(there))
             grant = there[next(iter(made))]

@@ -60,7 +60,7 @@ class HungDisk(unittest.TestCase):
             self.assertIn("forcing the process to exit", hung.log())
 
             switch.unlink()
-            hung.start()
+            hung.launch()
             eventually("the point has returned to the near node", hung.is_ready)
             cluster.assert_one_history()
 
@@ -167,7 +167,6 @@ class SlowDisk(WithProbes):
             self.assertLess(fast.metric("lapse_raft_term") - term, 10)
             self.switches[slow.id].unlink()
             old.start()
-            eventually("the old leader has returned", old.is_ready)
 
 
 class SlowEvaluation(unittest.TestCase):

@@ -49,7 +49,7 @@ class MemberChanges(unittest.TestCase):
             node.dir,
         )
         node.place = ["env", f"LAPSED_NODE_JOIN={join}"]
-        self.addCleanup(node.start().kill)
+        self.addCleanup(node.launch().kill)
         return node, ["add-node", 4, f"127.0.0.1:{node.peer_port}"]
 
     def test_every_command_that_needs_the_leader_succeeds_through_an_election(self):
@@ -111,9 +111,9 @@ class MemberChanges(unittest.TestCase):
             member.kill()
         for follower in self.followers:
             self.hung_disk(follower).unlink()
-            follower.start()
+            follower.launch()
         eventually("the followers have a quorum", self.followers[0].is_ready)
-        eventually("the old leader is ready", self.leader.start().is_ready)
+        self.leader.start()
         self.command("transfer", self.leader.id)
         self.assertNotIn(4, self.roles(self.leader), "the addition must be lost")
 
@@ -121,7 +121,7 @@ class MemberChanges(unittest.TestCase):
         self.assertRegex(self.command(*add, "--timeout", "3s", code=9, node=self.leader), "node.join.* restart")
         node.kill()
         node.place = ["env", f"LAPSED_NODE_JOIN={self.cluster.members}"]
-        node.start()
+        node.launch()
         self.command(*add, node=self.leader)
         self.assertEqual(self.roles(self.leader)[4], "voter")
         for repeated in add, ["set-address", *add[1:]]:
@@ -130,5 +130,5 @@ class MemberChanges(unittest.TestCase):
 
         self.command("remove-node", 4)
         self.leader.kill()
-        eventually("the old leader is ready", self.leader.start().is_ready)
+        self.leader.start()
         self.assertIn("a removed node had this id", self.command(*add, code=10))

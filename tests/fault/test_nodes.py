@@ -106,16 +106,16 @@ class Snapshots(unittest.TestCase):
                         index = cluster.status(cluster.leader()).snapshot_index
                         eventually("a snapshot", lambda: cluster.status(cluster.leader()).snapshot_index > index)
                     print(f"{time.monotonic():.1f} round {round_} {len(load.acknowledged)} acknowledged", flush=True)
-                    behind.start()
+                    behind.launch()
                     # Kill the node while it starts or while it receives the snapshot.
                     time.sleep(random.random() * 0.3)
                     if round_ == 0:
                         behind.kill()
-                        behind.start()
+                        behind.launch()
                     elif round_ == 1:
                         leader = cluster.leader()
                         leader.kill()
-                        leader.start()
+                        leader.launch()
                     else:
                         paused = cluster.leader()
                         paused.pause()
@@ -127,7 +127,7 @@ class Snapshots(unittest.TestCase):
                 for node in cluster.nodes:  # Kill all nodes at once, at any stage of their snapshots.
                     node.kill()
                 for node in cluster.nodes:
-                    node.start()
+                    node.launch()
                 cluster.wait_ready()
                 load.wait_for_more_writes()
             state = cluster.assert_one_history()
@@ -158,7 +158,6 @@ class Signals(unittest.TestCase):
                         self.assertEqual(node.kill(signal.SIGTERM), 0, node.log()[-2000:])
                         print(f"node {node.id} ended {time.monotonic() - begun:.2f} s after SIGTERM")
                         node.start()
-                        eventually(f"node {node.id} ready again", node.is_ready)
                 load.wait_for_more_writes()
                 codes = []
                 for node in cluster.nodes:
@@ -168,7 +167,7 @@ class Signals(unittest.TestCase):
                 self.assertEqual(codes, [0, 0, 0])
                 load.stopped.set()
             for node in cluster.nodes:
-                node.start()
+                node.launch()
             cluster.wait_ready()
             for node in cluster.nodes:
                 assert_no_write_lost(self, cluster, load.acknowledged, node)
@@ -192,7 +191,7 @@ class Descriptors(unittest.TestCase):
                 )
             return victim
 
-        victim.start = start_limited
+        victim.launch = start_limited
         with cluster, Load(cluster) as load:
             self.assertIn("fewer file descriptors", victim.log())
             load.wait_for_more_writes()
@@ -409,7 +408,6 @@ class DiskFull(unittest.TestCase):
             on_others = cluster.request_active(node=others[0], resource="disk/others")
             (victim.dir / "filler").unlink()
             victim.start()
-            eventually("back again", victim.is_ready)
             self.assertEqual(cluster.grants("auditor", "Get", victim, grant_id=on_others.id).grant.id, on_others.id)
             cluster.assert_one_history()
             assert_clean_logs(self, cluster)
@@ -520,7 +518,7 @@ class MemoryShort(unittest.TestCase):
             )
             cluster.grants("operator", "Revoke", grant_id=keep.id, reason="access always ends")
             small.kill()
-            small.start()
+            small.launch()
             eventually("the node has enough memory for a restart", small.is_ready)
             cluster.assert_one_history()
             self.assertLess(

@@ -30,7 +30,7 @@ class Replay(unittest.TestCase):
     def restart(self):
         self.node.kill()
         self.node.log_path.unlink()
-        self.node.start()
+        self.node.launch()
 
     def revoke(self):
         self.cluster.wait_ready()

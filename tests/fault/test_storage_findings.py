@@ -59,7 +59,7 @@ class StorageFindings(unittest.TestCase):
         node.kill()
         switch.touch()
         node.place.append(f"UNREADABLE_AUDIT={switch}")
-        eventually("the node is ready", node.start().is_ready)
+        node.start()
         cluster.renew("operator", node)
         self.wait_for_culprits("audit_unwritable", node.id)
         self.assertEqual(len(list(node.dir.glob("audit/*.bad-*[0-9]"))), 1)

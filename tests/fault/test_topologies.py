@@ -54,7 +54,7 @@ def test_an_agent_finds_a_new_node_at_the_seed_of_a_removed_node(site):
     cluster.pki.issue("node4", "lapse/node/4", [added.host])
     run(LAPSED, "join", "--cluster", cluster.status(cluster.leader()).cluster, "--node-id", 4, "--data-dir", added.dir)
     cluster.settings["node-join"] = cluster.members
-    cluster.nodes.append(added.start())
+    cluster.nodes.append(added.launch())
     cluster.lapse("operator", "cluster", "add-node", 4, f"{added.host}:{added.peer_port}")
     cluster.nodes[0].kill()
     site.wait_for_streams(cluster.alive(), 1)

@@ -39,7 +39,7 @@ class Deployment:
         self.agents = [self.create_agent(f"agent{i}", host) for i, host in enumerate(self.agent_hosts)]
         self.sockets = ",".join(f"{self.cluster.dir / agent.name}.sock" for agent in self.agents)
         for agent in self.agents:
-            stack.callback(agent.start().stop, signal.SIGKILL)
+            stack.callback(agent.launch().stop, signal.SIGKILL)
             self.cluster.wait_replaced(agent.name)
 
     def create_agent(self, name, host):
@@ -83,7 +83,7 @@ listen = unix:{self.cluster.dir / name}.sock
     def kill(self, node):
         node.kill()
         sleep_up_to(1)
-        node.start()
+        node.launch()
 
     @fault
     def kill_all(self, _):
@@ -91,7 +91,7 @@ listen = unix:{self.cluster.dir / name}.sock
             node.kill()
         for node in self.cluster.nodes:
             sleep_up_to(0.3)
-            node.start()
+            node.launch()
 
     @fault
     def freeze(self, node):
@@ -132,7 +132,7 @@ listen = unix:{self.cluster.dir / name}.sock
         node.kill()
         self.network.heal()
         sleep_up_to(3)
-        node.start()
+        node.launch()
 
     @fault
     def transfer(self, _):
@@ -148,7 +148,7 @@ listen = unix:{self.cluster.dir / name}.sock
         cluster.pki.issue(f"node{new.id}", f"lapse/node/{new.id}", [host])
         name = cluster.call("operator", "Cluster", "Status").cluster
         run(LAPSED, "join", "--cluster", name, "--node-id", new.id, "--data-dir", new.dir)
-        cluster.nodes.append(new.start())
+        cluster.nodes.append(new.launch())
         eventually("the node is added", lambda: self.change_cluster("add-node", new.id, f"{host}:{new.peer_port}") == 0)
 
         def list_roles():
@@ -189,4 +189,4 @@ listen = unix:{self.cluster.dir / name}.sock
         agent = random.choice(self.agents)
         agent.stop(signal.SIGKILL)
         sleep_up_to(1)
-        agent.start()
+        agent.launch()

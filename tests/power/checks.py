@@ -122,7 +122,7 @@ def check_state(cluster, node, written):
 
 def check_agent(cluster, grants):
     """The agent must start from its state directory, and allow exactly the active grants."""
-    cluster.agent.start()
+    cluster.agent.launch()
     for state, verdicts in ("ACTIVE", ["ALLOWS"]), ("REVOKED", ["NO_GRANT", "REVOKED"]):
         for grant in list(grants[state].values())[-3:]:
             query = dict(subject=principal("dev1"), resource=grant.resource)

@@ -93,7 +93,7 @@ class RecordedCluster(Cluster):
 
     def start_nodes(self, nodes=None):
         for node in nodes or self.nodes:
-            node.start()
+            node.launch()
 
     def stop(self, nodes=None, sig=signal.SIGKILL):
         for node in nodes or self.alive():
@@ -139,7 +139,7 @@ class RecordedCluster(Cluster):
         disk.switch.after, disk.switch.n_flushes = after, n_flushes
         if starts:
             self.reboot()
-            node.start()
+            node.launch()
         eventually("the power cut", lambda: disk.switch.is_cut or time.monotonic() > deadline)
         assert node.process.poll() is None, f"node {node.id} has exited:\n{node.log()[-2000:]}"
         node.process.kill()

@@ -10,7 +10,7 @@ import pytest
 from tests.power import checks
 from tests.power.cluster import RecordedCluster
 from tests.power.disk import private_namespaces
-from tests.support.harness import DOMAIN, LAPSE, LAPSED, eventually, run, spiffe_id
+from tests.support.harness import DOMAIN, LAPSE, LAPSED, run, spiffe_id
 
 pytestmark = [pytest.mark.external, pytest.mark.isolated(by=private_namespaces)]
 
@@ -119,7 +119,7 @@ def test_G10_interrupted_restore_and_recovery_can_be_completed(cluster, disks):
             else:  # A complete restore is never overwritten.
                 assert repeated.returncode == 0 or "is not empty" in repeated.stderr, repeated.stderr
             try:
-                eventually("the node is ready", node.start().is_ready)
+                node.start()
                 assert "user:leaver" in cluster.output("operator", "locks")
                 first = checks.parse_records(cluster.output("operator", "audit", "export"))[0]
                 assert int(first["revision"]) <= revision + 1

@@ -65,7 +65,7 @@ def test_G1_first_start_and_changes_of_membership(disks):
                 cluster.begin_phase("change of membership")
                 run(LAPSED, "join", "--cluster", name, "--node-id", newcomer.id, "--data-dir", newcomer.dir)
                 cluster.history.add("created", newcomer.id)
-                newcomer.start()
+                newcomer.launch()
                 cluster.lapse("operator", "cluster", "add-node", newcomer.id, f"{newcomer.host}:{newcomer.peer_port}")
                 cluster.history.add("added", newcomer.id)
                 removed = min(cluster.leader().id, len(founders))
@@ -102,7 +102,7 @@ def test_G1_elections_and_truncated_entries(cluster):
             cluster.stop()
             cluster.start_nodes(others)
             cluster.write(cluster.leader())
-            eventually("the former leader is ready", leader.start().is_ready)
+            leader.start()
     check_crash_states(cluster)
 
 
@@ -113,7 +113,7 @@ def lengthen_log(cluster):
     with cluster.mounted():
         for node in nodes:
             node.place = WITHOUT_SYNCS
-            node.start()
+            node.launch()
         leader, n_entries = cluster.leader(), 0
         while n_entries < 8400 or len(max(leader.dir.glob("*.segment")).read_bytes().rstrip(b"\0")) < 4_040_000:
             for n_entries in range(n_entries + 1, n_entries + 101):
@@ -148,7 +148,7 @@ def test_G1_snapshots_and_their_installation(cluster):
         await_compaction(cluster)
         with cluster.load(0.2):
             cluster.begin_phase("fetching audit records")
-            lagging.start()
+            lagging.launch()
             eventually("the snapshot is installed", lambda: has_snapshot(lagging))
             export = "operator", "audit", "export", "--endpoints", lagging.endpoint
             eventually("the records are fetched", lambda: cluster.lapse(*export, code=None).returncode == 0)
@@ -159,20 +159,20 @@ def test_G1_one_node_loses_power_while_the_others_continue(cluster):
     lengthen_log(cluster)
     first, second, lagging = cluster.nodes
     with cluster.mounted(record=True):
-        first.start()
+        first.launch()
         cluster.cut_power(second, random.randint(1, 8), after=rb"saving\.tmp", starts=True)
-        second.start()
+        second.launch()
         await_compaction(cluster)
         with cluster.load(0.1):
             for n_flushes in sorted(random.sample(range(1, 20), LIVE_CUTS)):
                 after = b"" if has_snapshot(lagging) else rb"receiving\.tmp"
                 cluster.cut_power(lagging, n_flushes, after, starts=True)
-            eventually("the lagging node is ready", lagging.start().is_ready)
+            lagging.start()
             for hits_leader, after in [(False, b""), (True, b""), (False, rb"db-journal")] * LIVE_CUTS:
                 node = cluster.leader() if hits_leader else random.choice(cluster.nodes)
                 cluster.cut_power(node, random.randint(1, 10), after)
                 cluster.cut_power(node, random.randint(1, 25), starts=True)  # The power fails again in the recovery.
-                eventually(f"node {node.id} is ready", node.start().is_ready)
+                node.start()
                 cluster.await_writes(5)
         checks.check_running(cluster, time.monotonic())
 

@@ -92,7 +92,7 @@ class RecordedCluster(Cluster):
         run(LAPSED, "confirm-move", "--data-dir", self.node.dir)
 
     def start_node(self):
-        self.node.start()
+        self.node.launch()
         self.wait_ready()
 
     def start_restored_node(self):
@@ -111,7 +111,7 @@ class RecordedCluster(Cluster):
             self.node.dir,
             "--keep-grants",
         )
-        self.node.start()
+        self.node.launch()
         eventually("the restored node responds", lambda: self.lapse("ops", "policy", "list", code=None).returncode == 0)
 
     def start_follower(self, cluster_id):
@@ -120,7 +120,7 @@ class RecordedCluster(Cluster):
         self.nodes.append(follower)
         run(LAPSED, "join", "--cluster", cluster_id, "--node-id", 2, "--data-dir", follower.dir)
         follower.place = ["env", "LAPSED_NODE_JOIN=1={}:{}".format(*PEER_ADDRESSES[1])]
-        follower.start()
+        follower.launch()
         eventually("node 2 listens", lambda: follower.http("/metrics")[0] == 200)
         return follower
 

@@ -56,7 +56,7 @@ class Nodes:
         else:
             node.kill() if name == "kill" else node.pause()
             time.sleep(choices.uniform(0.2, 8))
-            node.start() if name == "kill" else node.resume()
+            node.launch() if name == "kill" else node.resume()
         self.cluster.wait_ready()
         self.failed, disturbance.ended = None, time.monotonic()
 

@@ -61,7 +61,7 @@ class Point:
         )
         self.config = self.cluster.dir / f"{name}.conf"
         self.server = self.create_server(site.application.port)
-        self.agent.start(), self.server.start()
+        self.agent.launch(), self.server.start()
 
     def append_settings(self, text):
         """Continues the section [http], with which the agent's configuration ends."""
@@ -108,17 +108,17 @@ class Point:
 
     def stop(self, _):
         assert self.agent.stop() == 0, self.agent.log()[-3000:]
-        self.agent.start()
+        self.agent.launch()
 
     def kill(self, _):
         self.agent.stop(signal.SIGKILL)
-        self.agent.start()
+        self.agent.launch()
 
     def lock(self, _):
         self.cluster.lapse("operator", "lock", "point", self.name, "--reason", "incident", code=None)
         self.cluster.lapse("operator", "unlock", f"point:{self.name}")
         self.agent.stop()
-        self.agent.start()
+        self.agent.launch()
 
     def partition(self, _):
         for link in self.links:

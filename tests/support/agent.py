@@ -28,7 +28,7 @@ scope = {scope}
 listen = 127.0.0.1:{self.port}
 """
         )
-        super().__init__(name, cluster.dir, INTEGRATIONS_LAPSE, "agent", "--config", config)
+        super().__init__(name, cluster.dir, INTEGRATIONS_LAPSE, "agent", "--config", config, ready_port=self.port)
 
     def verdict(self, resource="db/prod/orders", **fields):
         """Returns the verdict for dev1, or None while the agent does not listen."""

@@ -22,6 +22,6 @@ def start_with_small_segments(cluster, n_records):
         with contextlib.closing(sqlite3.connect(node.dir / "audit/catalog.db")) as catalog:
             catalog.executescript(f"UPDATE about SET segment_records = {n_records}; DELETE FROM segments")
     for node in cluster.nodes:
-        node.start()
+        node.launch()
         cluster.renew("operator", node)
     cluster.wait_ready()

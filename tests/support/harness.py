@@ -323,6 +323,12 @@ class Node:
         return read_log(self.log_path, self.process)
 
     def start(self):
+        """Starts the node and waits until it is ready, which requires a quorum."""
+        eventually(f"node {self.id} is ready; without a quorum, use launch()", self.launch().is_ready)
+        return self
+
+    def launch(self):
+        """Starts the node without waiting."""
         assert self.process is None
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
@@ -480,7 +486,7 @@ class Cluster:
 
     def start(self):
         for node in self.nodes:
-            node.start()
+            node.launch()
         self.wait_ready()
         if self.with_roles:
             for user, roles in ROLES.items():

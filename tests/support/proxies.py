@@ -13,9 +13,10 @@ from tests.support import harness
 
 
 class Process:
-    """A program that the test starts, and terminates by its pid."""
+    """A program that the test starts, and terminates by its pid. `ready_port` is the port of its /readyz, if any."""
 
-    def __init__(self, name, directory, *args):
+    def __init__(self, name, directory, *args, ready_port=None):
+        self.ready_port = ready_port
         self.name, self.log_path, self.args, self.process = (
             name,
             directory / f"{name}.log",
@@ -24,6 +25,22 @@ class Process:
         )
 
     def start(self):
+        """Starts the program. If it has a `ready_port`, waits until it is ready, and kills it if that wait fails."""
+        self.launch()
+        if self.ready_port is not None:
+            try:
+                harness.eventually(f"{self.name} is ready", self.is_ready)
+            except BaseException:
+                self.stop(signal.SIGKILL)
+                raise
+        return self
+
+    def is_ready(self):
+        assert self.process.poll() is None, f"{self.name} exited {self.process.returncode}:\n{self.log()[-4000:]}"
+        return fetch(self.ready_port, "/readyz")[0] == 200
+
+    def launch(self):
+        """Starts the program without waiting."""
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(self.args, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         return self

@@ -32,6 +32,6 @@ class RebootingCluster(Cluster):
             (node.dir / "clock").unlink(missing_ok=True)
         set_clock(self.clock, wrong)
         for node in self.nodes:
-            node.start()
+            node.launch()
         self._channels.clear()
         self.wait_ready()

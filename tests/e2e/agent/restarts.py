@@ -89,7 +89,6 @@ class ProxyWithAgent(contextlib.ExitStack):
     def start(self):
         self.install_release(self.release)
         self.agent.start()
-        self.wait_ready()
 
     def wait_ready(self):
         eventually("the agent decides", lambda: fetch(self.agent.port, "/readyz")[0] == 200)

@@ -117,7 +117,7 @@ class Packages(AgentCase):
                     leader = self.cluster.leader()
                     leader.kill()
                     self.addCleanup(lambda: eventually("the node has restarted", leader.is_ready))
-                    self.addCleanup(leader.start)
+                    self.addCleanup(leader.launch)
                 self.assertIn("ENFORCED", self.revoke(grant))
                 delivered = client.count_delivered()
                 self.assertLessEqual(

@@ -60,7 +60,7 @@ class Protocol(unittest.TestCase):
         self.check_only = self.start_agent("check-only", self.cluster.nodes)
 
     def start_agent(self, name, seeds, point=""):
-        agent = Agent(self.cluster, name, seeds, stores_state=True, point=f"lease-ms = 60000\n{point}").start()
+        agent = Agent(self.cluster, name, seeds, stores_state=True, point=f"lease-ms = 60000\n{point}").launch()
         self.addCleanup(agent.stop)
         eventually("the agent listens", lambda: fetch(agent.port, "/healthz")[0] == 200)
         return agent

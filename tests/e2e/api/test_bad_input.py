@@ -300,12 +300,12 @@ class BadSetups(unittest.TestCase):
             wrong.kill()
             shutil.move(wrong.dir, str(wrong.dir) + ".aside")
             shutil.move(victim.dir, wrong.dir)
-            wrong.start()
+            wrong.launch()
             self.assertNotEqual(wrong.wait_exit(), 0)
             self.assertIn("belongs to node 3", wrong.log())
             shutil.rmtree(wrong.dir)
             shutil.move(str(wrong.dir) + ".aside", wrong.dir)
-            wrong.start()
+            wrong.launch()
             run(
                 LAPSED,
                 "init",
@@ -320,7 +320,7 @@ class BadSetups(unittest.TestCase):
                 "--data-dir",
                 victim.dir,
             )
-            victim.start()
+            victim.launch()
             eventually(
                 "the other cluster's node is refused",
                 lambda: "cluster" in victim.log()
@@ -340,7 +340,7 @@ class BadSetups(unittest.TestCase):
             bad = bytearray(good)
             bad[len(good.rstrip(b"\0")) // 2] ^= 1  # There are acknowledged entries before and after this byte.
             segment.write_bytes(bad)
-            node.start()
+            node.launch()
             self.assertNotEqual(node.wait_exit(), 0)
             end = node.log()[-2000:]
             self.assertIn(segment.name, end)

@@ -99,7 +99,7 @@ class NeverLate(unittest.TestCase):
                 node.kill()
             time.sleep(2.5)
             for node in cluster.nodes:
-                node.start()
+                node.launch()
             cluster.wait_ready()
             response = cluster.grants(
                 "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read"

@@ -315,7 +315,7 @@ class Leaderless(unittest.TestCase):
                 lambda: follow(cluster, output, "operator").count("unreachable") >= 2,
             )
             cluster.nodes[0].kill()
-            cluster.nodes[0].start()
+            cluster.nodes[0].launch()
             output = eventually("the node responds", lambda: self.status(cluster))
             self.assertIn("no leader yet", output)
 
@@ -332,7 +332,7 @@ class Leaderless(unittest.TestCase):
                 cluster.nodes[0].kill()
                 self.assertIn("not connected, retrying", watch.stderr.readline())
                 time.sleep(3)  # The command retries several times meanwhile.
-                cluster.nodes[0].start()
+                cluster.nodes[0].launch()
                 self.assertIn("reconnected", watch.stderr.readline())
                 watch.terminate()
 

@@ -8,7 +8,7 @@ from tests.support.agent import Agent
 
 class DiscoveryCase(unittest.TestCase):
     def agent(self, *args, **options):
-        agent = Agent(*args, **options).start()
+        agent = Agent(*args, **options).launch()
         self.addCleanup(agent.stop, signal.SIGKILL)
         return agent
 

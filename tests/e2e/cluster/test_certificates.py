@@ -225,7 +225,6 @@ class Clock(unittest.TestCase):
             slow.kill()
             slow.place = ["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=-1h", "FAKETIME_DONT_FAKE_MONOTONIC=1"]
             slow.start()
-            eventually("the slow node is ready", slow.is_ready)
             for node in cluster.nodes:
                 renew(cluster, node)
                 new = cluster.pki.files(f"node{node.id}")[0].read_text()
@@ -233,9 +232,9 @@ class Clock(unittest.TestCase):
                     "the node presents the new certificate", lambda: shown_certificate(cluster, node).strip() in new
                 )
             slow.kill()
-            slow.start()
+            slow.launch()
             eventually("the slow node is ready with its stored cluster time", slow.is_ready)
             slow.kill()
             (slow.dir / "clock").unlink()  # Simulates a reboot.
-            slow.start()
+            slow.launch()
             eventually("the node infers from its new certificate that its clock is slow", slow.is_ready)

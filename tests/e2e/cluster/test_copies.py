@@ -5,7 +5,7 @@ import shutil
 import signal
 import unittest
 
-from tests.support.harness import LAPSED, Cluster, eventually, principal, run
+from tests.support.harness import LAPSED, Cluster, principal, run
 
 REFUSED = 78  # With this exit code, systemd does not restart the node. See dist/lapsed.service.
 
@@ -30,14 +30,13 @@ class Copies(unittest.TestCase):
 
     def restart(self, node):
         node.start()
-        eventually(f"node {node.id} is ready", node.is_ready)
 
     def test_a_copy_does_not_start_until_an_operator_confirms_the_move(self):
         node = self.follower()
         aside = node.dir.with_suffix(".aside")
         shutil.copytree(node.dir, aside)
         aside, node.dir = node.dir, aside
-        self.assertEqual(node.start().wait_exit(), REFUSED)
+        self.assertEqual(node.launch().wait_exit(), REFUSED)
         self.assertIn("is a copy", node.log())
         self.assertIn("lapsed confirm-move", node.log())
         self.assertIn("it is a copy", run(LAPSED, "verify", "--data-dir", node.dir).stdout)
@@ -60,7 +59,7 @@ class Copies(unittest.TestCase):
         shutil.move(node.dir, newest)
         shutil.copytree(old, node.dir)
         run(LAPSED, "confirm-move", "--data-dir", node.dir)
-        self.assertEqual(node.start().wait_exit(), REFUSED)
+        self.assertEqual(node.launch().wait_exit(), REFUSED)
         self.assertIn("has seen a newer state of this data directory", node.log())
         for other in self.cluster.alive():
             self.assertFalse(

@@ -97,7 +97,7 @@ class Seeds(DiscoveryCase):
         agent.stop()
         own.nodes[0].kill()
         agent = self.agent(own, "agent", other.nodes + own.nodes, stores_state=True)
-        own.nodes[0].start()
+        own.nodes[0].launch()
         agent.wait_for("ALLOWS")
 
     def test_a_client_with_other_seeds_does_not_return_to_the_stored_cluster(self):
@@ -147,7 +147,7 @@ class RemovedNode(DiscoveryCase):
         # The attack works against a point that has neither a second seed nor a stored membership.
         self.agent(cluster, "exposed", [removed]).wait_for("ALLOWS")
         fresh = self.agent(cluster, "fresh", seeds)
-        informed.start()
+        informed.launch()
 
         def status(agent):
             self.assertIn(agent.verdict(), (None, "STARTING"))
@@ -160,7 +160,7 @@ class RemovedNode(DiscoveryCase):
         )
 
         for node in cluster.nodes:
-            node.start()
+            node.launch()
         for agent in fresh, informed:
             agent.wait_for("NO_GRANT")
 
@@ -192,7 +192,7 @@ class RemovedNode(DiscoveryCase):
         cluster.pki.issue("node2", "lapse/node/2", ["127.0.0.1"])
         run(LAPSED, "join", "--cluster", cluster.status(first).cluster, "--node-id", 2, "--data-dir", second.dir)
         cluster.settings["node-join"] = cluster.members
-        cluster.nodes.append(second.start())
+        cluster.nodes.append(second.launch())
         cluster.lapse("operator", "cluster", "add-node", 2, f"127.0.0.1:{second.peer_port}")
         agent = self.agent(cluster, "agent", [second], stores_state=True)
         agent.wait_for("NO_GRANT")

@@ -111,7 +111,7 @@ class Durable(unittest.TestCase):
                 for node in victims:
                     node.kill()
                 for node in victims:
-                    node.start()
+                    node.launch()
                 for node in cluster.nodes:
                     eventually(f"node {node.id} ready again", node.is_ready)
                 known = {}

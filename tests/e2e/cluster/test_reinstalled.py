@@ -12,7 +12,7 @@ def reinstall(node):
         node.kill()
     node.dir.rename(node.dir.with_suffix(".original"))
     node.cluster.init(node)
-    node.start()
+    node.launch()
 
 
 def remount(node):
@@ -21,7 +21,7 @@ def remount(node):
     shutil.rmtree(node.dir)
     node.dir.with_suffix(".original").rename(node.dir)
     node.log_path.unlink()
-    node.start()
+    node.launch()
 
 
 def wait_for_refusal(node, by):
@@ -47,7 +47,7 @@ def test_G1_reinstalled_nodes_stop_and_cannot_stop_the_intact_node():
         for node in lost:
             assert node.wait_exit() == os.EX_CONFIG
             assert "this data directory was recreated" in node.log() and "lapsed recover" in node.log()
-            assert node.start().wait_exit() == os.EX_CONFIG
+            assert node.launch().wait_exit() == os.EX_CONFIG
         for node in lost:
             remount(node)
         assert_data_is_served(cluster, grant)
@@ -74,7 +74,7 @@ def test_an_empty_node_cannot_stop_an_intact_node_that_has_no_record_of_it():
     class WithoutThirdNode(Cluster):
         def start(self):
             for node in self.nodes[:2]:
-                node.start()
+                node.launch()
 
     with WithoutThirdNode() as cluster:
         intact, other, empty = cluster.nodes
@@ -82,10 +82,10 @@ def test_an_empty_node_cannot_stop_an_intact_node_that_has_no_record_of_it():
             cluster.call("operator", "Cluster", "SetRoles", binding={"member": f"user:dev{i}", "roles": ["requester"]})
         other.kill()
         reinstall(intact)
-        empty.start()
+        empty.launch()
         eventually("the empty node has recorded the wrong directory", lambda: empty.metric("lapse_peers_up") == 1)
         remount(intact)
         wait_for_refusal(intact, by=empty)
         empty.kill()
-        other.start()
+        other.launch()
         eventually("the intact node is ready", intact.is_ready)

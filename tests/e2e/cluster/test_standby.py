@@ -38,7 +38,6 @@ class Case(unittest.TestCase):
     def start_agent(self, name, node, scope="db/*"):
         agent = Agent(self.cluster, name, [node], point=f"lease-ms = {LEASE_MS}", scope=scope).start()
         self.addCleanup(agent.stop, signal.SIGKILL)
-        eventually(f"{name} decides", lambda: agent.verdict() not in (None, "STARTING"))
         return agent
 
     def start_command(self, node, user, *args):

@@ -88,7 +88,7 @@ class Upgrade(unittest.TestCase):
 
     def start(self, node, *users):
         """Starts the node and replaces the users' channels, because old channels may hang (see Cluster.renew)."""
-        node.start()
+        node.launch()
         for user in ("operator", "auditor", *users):
             self.cluster.renew(user, node)
 
@@ -199,7 +199,7 @@ class Upgrade(unittest.TestCase):
         cluster = self.cluster
         self.assertEqual(stopped.kill(signal.SIGTERM), 0)
         stopped.program = LAPSED
-        stopped.start()
+        stopped.launch()
         self.assertEqual(stopped.wait_exit(), 78, stopped.log()[-2000:])
         self.assertIn("upgrade this node first", stopped.log())
         stopped.program = NEXT

@@ -202,7 +202,7 @@ class Guarantee(WithProbes):
     def kill_guard(self, victim):
         def fault():
             victim.kill()
-            return victim.start
+            return victim.launch
 
         return fault
 
@@ -220,7 +220,7 @@ class Guarantee(WithProbes):
     def kill(self, node):
         def fault():
             node.kill()
-            return lambda: (node.start(), self.cluster.wait_ready())
+            return lambda: (node.launch(), self.cluster.wait_ready())
 
         return fault
 
@@ -266,7 +266,7 @@ class Guarantee(WithProbes):
         for probe in probes:
             self.assertFalse(probe.permits_since(grant, denied_ns))
         for node in self.cluster.nodes:
-            node.start()
+            node.launch()
         self.cluster.wait_ready()
         for probe in probes:
             probe.wait_permits(grant, denied_ns)

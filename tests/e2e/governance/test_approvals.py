@@ -195,7 +195,7 @@ class Approvals(unittest.TestCase):
         for node in self.cluster.nodes:
             node.kill()
         for node in self.cluster.nodes:
-            node.start()
+            node.launch()
         self.cluster.wait_ready()
         self.assertEqual([a["comment"] for a in self.grant(grant)["approvals"]], ["first", "second"])
         self.lapse("dba1", "approve", grant)

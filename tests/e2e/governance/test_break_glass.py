@@ -154,7 +154,7 @@ class BreakGlass(unittest.TestCase):
         for node in self.cluster.nodes:
             node.kill()
         for node in self.cluster.nodes:
-            node.start()
+            node.launch()
         self.cluster.wait_ready()
         self.assertIn(grant, self.reviews())
         eventually("the other review is overdue", lambda: self.reviews("--overdue").get(late))

@@ -183,7 +183,7 @@ class WithAgent(unittest.TestCase):
             node.kill()
             node.restore_copy(self.cluster.dir / f"backup-{node.id}")
         for node in self.cluster.nodes:
-            node.start()
+            node.launch()
         self.cluster.wait_ready()
         self.assertTrue(
             self.cluster.grants(

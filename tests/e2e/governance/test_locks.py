@@ -233,7 +233,7 @@ class Locks(unittest.TestCase):
         for node in cluster.nodes:
             node.kill()
         for node in cluster.nodes:
-            node.start()
+            node.launch()
         cluster.wait_ready()
         for node in cluster.nodes:
             cluster.renew("oncall", node)

@@ -153,7 +153,7 @@ class Tokens(unittest.TestCase):
         for node in self.cluster.nodes:
             node.kill()
         for node in self.cluster.nodes:
-            node.start()
+            node.launch()
         self.cluster.wait_ready()
         self.assertIn(grant, self.check(token))
         self.lapse("operator", "revoke", grant)

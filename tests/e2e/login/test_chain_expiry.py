@@ -88,7 +88,7 @@ class ChainExpiry(unittest.TestCase):
 
         cluster.install_chain("node1", 2)
         first.kill()
-        first.start()
+        first.launch()
         eventually("the link has the short chain", lambda: 1 < read_days_left() <= 2)
         cluster.install_chain("node1", 700)
         eventually("the link has the renewed chain", lambda: read_days_left() > 30)

@@ -265,7 +265,7 @@ class Check(unittest.TestCase):
         one, two, three = self.cluster.nodes
         self.addCleanup(self.wait_until_healthy)
         three.kill()
-        self.addCleanup(three.start)
+        self.addCleanup(three.launch)
         self.wait_for_findings(
             1,
             [
@@ -300,7 +300,7 @@ class Check(unittest.TestCase):
             node.kill(signal.SIGTERM)
             node.program = BUILD / "tests/next/lapsed-next"
             other.settings["raft-disk-reserve-bytes"] = "64GiB"
-            node.start()
+            node.launch()
             other.wait_ready()
             self.finds(
                 self.check("--endpoints", f"{node.endpoint},{self.cluster.nodes[0].endpoint}"),

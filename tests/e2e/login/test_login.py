@@ -888,7 +888,7 @@ class ThreeNodes(unittest.TestCase):
         self.dev.lapse("whoami", "--timeout", "1s", code=None)
         self.assertFalse(tokens & set(self.issuer.refresh_tokens), "the issuer must have rotated the refresh token")
         for other in others:
-            other.start()
+            other.launch()
         self.cluster.wait_ready()
         self.assertEqual(self.dev.lapse("whoami", "--output", "id").strip(), "user:dev1")
         self.assertIn("group:dba", self.dev.lapse("logins"))

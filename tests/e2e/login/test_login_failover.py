@@ -247,7 +247,7 @@ class Failover(unittest.TestCase):
         self.victims.put(victim)
 
     def restart_victim(self):
-        self.victims.get(timeout=WAIT_TIMEOUT_S).start()
+        self.victims.get(timeout=WAIT_TIMEOUT_S).launch()
         self.wait_connected()
 
     def test_a_node_dies_after_it_has_used_a_code_or_a_refresh_token(self):

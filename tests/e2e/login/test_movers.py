@@ -106,7 +106,7 @@ class Movers(unittest.TestCase):
         self.move(["dba"], stays)
         eventually("two revocations remain on hold", lambda: self.held() == {"group:dba": 2})
         self.cluster.nodes[0].kill()
-        self.cluster.nodes[0].start()
+        self.cluster.nodes[0].launch()
         eventually(
             "the hold survives a restart",
             lambda: "group:dba" in self.cluster.lapse("auditor", "lifecycle", "show", "--holds", code=None).stdout,

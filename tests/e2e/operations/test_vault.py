@@ -126,7 +126,7 @@ class VaultCluster(Cluster):
 
     def start(self):
         for node in self.nodes:
-            node.start()
+            node.launch()
         self.wait_ready()
         # grpcio would verify the nodes' host names, which do not resolve, so this test uses only `lapse`.
         for member, role in ("dev1", "requester"), ("dev2", "requester"), ("oncall", "approver"), (POINT, "enforcer"):

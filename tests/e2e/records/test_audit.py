@@ -83,7 +83,7 @@ class Audit(unittest.TestCase):
                 for node in cluster.nodes:
                     node.kill()
                 for node in cluster.nodes:
-                    node.start()
+                    node.launch()
                 cluster.wait_ready()
             records = self.assert_equal_databases(cluster)
             self.assertLessEqual(set(acknowledged), {row[0] for row in records})
@@ -164,14 +164,13 @@ class Audit(unittest.TestCase):
                 self.fill(cluster, leader, 200, in_flight=3, first=n)
                 n += 200
             behind.start()
-            eventually("the node is ready", behind.is_ready)
             fresh = Node(cluster, 4, free_ports(3))
             cluster.pki.issue("node4", "lapse/node/4", ["127.0.0.1", "localhost"])
             run(LAPSED, "join", "--cluster", cluster.status(leader).cluster, "--node-id", 4, "--data-dir", fresh.dir)
             members, plain = cluster.members, fresh.flags
             fresh.flags = lambda: [*plain(), f"--node-join={members}"]
             cluster.nodes.append(fresh)
-            fresh.start()
+            fresh.launch()
             cluster.call(
                 "operator", "Cluster", "AddNode", cluster.leader(), node_id=4, address=f"127.0.0.1:{fresh.peer_port}"
             )
@@ -191,7 +190,6 @@ class Audit(unittest.TestCase):
         node.kill(15)
         shutil.rmtree(node.dir / "audit")
         node.start()
-        eventually("the node is ready", node.is_ready)
 
     def test_changed_byte_is_detected_at_startup_and_repaired_from_a_peer(self):
         with Cluster() as cluster:
@@ -206,7 +204,6 @@ class Audit(unittest.TestCase):
                 event[-1] ^= 1
                 db.execute("UPDATE records SET event = ? WHERE revision = 8", (bytes(event),))
             node.start()
-            eventually("the node is ready", node.is_ready)
             eventually("the corruption is detected", lambda: node.metric("lapse_audit_corrupt_total") == 1)
             eventually(
                 "the status names the node",

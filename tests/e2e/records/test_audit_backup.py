@@ -174,7 +174,7 @@ class AuditBackup(unittest.TestCase):
         shutil.rmtree(node.dir)
         place = ["--node-id", 1, "--address", f"{node.host}:{node.peer_port}", "--data-dir", node.dir]
         run(LAPSED, "restore", "--from", cluster.dir / "state", *place)
-        node.start()
+        node.launch()
         back_up(cluster)
         self.assertEqual(len(list(archive.parent.glob("epoch-*/latest.jsonl.gz"))), 2)
         self.assertEqual(read_files(archive), evidence)
@@ -283,7 +283,7 @@ class FullDisks(unittest.TestCase):
     def restart(self, node):
         """The Helm chart restarts the pods to change a setting, and waits until each is ready."""
         self.assertEqual(node.kill(signal.SIGTERM), 0)
-        eventually(f"node {node.id} is ready", node.start().is_ready)
+        node.start()
 
     def test_an_existing_operator_frees_the_disks_of_running_nodes(self):
         self.recover(self.reload)

@@ -43,12 +43,12 @@ class Replacement(unittest.TestCase):
         holder, *others = cluster.nodes
         for node in cluster.nodes:
             node.kill(signal.SIGTERM)
-        holder.start()
+        holder.launch()
         eventually("the audit database is open", lambda: holder.has_reached("lapse_audit_revision", 1))
         self.set_catalog_version(holder, 0)
         for node in others:
             shutil.rmtree(node.dir / "audit")
-            node.start()
+            node.launch()
         cluster.wait_ready()
         eventually("the verdict names a node", lambda: "still has to fetch" in self.read_status(cluster))
         return holder
@@ -88,7 +88,7 @@ class Replacement(unittest.TestCase):
                         "UPDATE about SET oldest = 101, before = (SELECT hash FROM records WHERE revision = 100)"
                     )
                 catalog.execute("DELETE FROM records WHERE revision BETWEEN ? AND 200", [1 if node is pruned else 101])
-            node.start()
+            node.launch()
         self.wait_for_loss(cluster, 100)
 
         self.assertIn("records 101 to 200 are lost", cluster.output("operator", "audit", "backup", old, code=10))
@@ -135,7 +135,7 @@ class Replacement(unittest.TestCase):
             )
             self.assertNotIn("are lost", self.read_status(cluster))
 
-            holder.start()
+            holder.launch()
             self.wait_for_voters(cluster, 3)
             holder.kill()
             cluster.lapse("operator", "cluster", "remove-node", holder.id)
@@ -165,7 +165,7 @@ class Replacement(unittest.TestCase):
             cluster.call("operator", "Cluster", "AddNode", cluster.leader(), node_id=4, address="127.0.0.1:1")
             for node in cluster.nodes:
                 node.kill(signal.SIGTERM)
-                node.start()
+                node.launch()
             cluster.wait_ready()
             self.wait_for_loss(cluster, last)
             self.assertIn(f"{gap} are lost", self.read_status(cluster))

@@ -245,7 +245,7 @@ class Verify(unittest.TestCase):
                 node.kill()
             for node in old.nodes:
                 shutil.copytree(node.dir, old.dir / f"backup{node.id}")
-                node.start()
+                node.launch()
             old.wait_ready()
             for _ in range(4):
                 old.request_active()
@@ -263,7 +263,7 @@ class Verify(unittest.TestCase):
                 node.kill()
             for node in old.nodes:
                 node.restore_copy(old.dir / f"backup{node.id}")
-                node.start()
+                node.launch()
             old.wait_ready()
             for _ in range(6):
                 old.request_active(resource="db/other")

@@ -184,7 +184,6 @@ class Backup(unittest.TestCase):
         eventually("the timestamp is stored", lambda: (node.dir / "backup").exists())
         node.kill(signal.SIGTERM)
         node.start()
-        eventually("the node is ready", node.is_ready)
         self.assertEqual(node.metric(METRIC), known)
 
     def test_only_operators_can_take_a_backup(self):

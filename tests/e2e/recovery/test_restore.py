@@ -126,7 +126,7 @@ class Restore(unittest.TestCase):
                 "--keep-grants",
             ).stdout
             self.assertRegex(output, r"cluster +test-\w+, node 1\n")
-            self.alone(cluster, first.start())
+            self.alone(cluster, first.launch())
             cluster.wait_ready()
             # The grant was revoked after the backup, so only the audit export records the revocation.
             self.inspect_and_open(cluster, first, grant, "ACTIVE", ["--export", export])
@@ -138,8 +138,8 @@ class Restore(unittest.TestCase):
             self.assertEqual((status["join_id"], status["cluster"]), (name, name.split(".")[0]))
             run(LAPSED, "join", "--cluster", name, "--node-id", 2, "--data-dir", second.dir)
             cluster.settings["node-join"] = f"1=127.0.0.1:{first.peer_port}"
-            second.start()
-            old.start()
+            second.launch()
+            old.launch()
             cluster.lapse("operator", "cluster", "add-node", "2", f"127.0.0.1:{second.peer_port}")
             eventually("node 2 votes", lambda: [n.role for n in cluster.status(first).nodes] == ["voter", "voter"])
             eventually("node 2 is ready", second.is_ready)
@@ -160,7 +160,7 @@ class Restore(unittest.TestCase):
             output = run(LAPSED, "recover", "--data-dir", survivor.dir).stdout
             self.assertIn("Nothing was changed", output)
             run(LAPSED, "recover", "--data-dir", survivor.dir, "--yes", "--operator", spiffe_id("operator"))
-            self.alone(cluster, survivor.start())
+            self.alone(cluster, survivor.launch())
             cluster.wait_ready()
             self.inspect_and_open(cluster, survivor, grant)
             # The audit log continues across both epochs.
@@ -190,7 +190,7 @@ class Restore(unittest.TestCase):
                 node.process.kill()  # Node.kill would first let it continue, and receive the entry.
             for node in cluster.nodes:
                 node.kill()
-            cluster.nodes = [node.start() for node in others]
+            cluster.nodes = [node.launch() for node in others]
             cluster.wait_ready()
             cluster.lapse("operator", "lock", "subject", principal("dev2"), "--reason", "laptop stolen")
             self.assertNotIn("user:leaver", cluster.output("operator", "locks"))
@@ -198,7 +198,7 @@ class Restore(unittest.TestCase):
             for node in others:
                 node.kill()
             run(LAPSED, "recover", "--data-dir", survivor.dir, "--yes")
-            self.alone(cluster, survivor.start())
+            self.alone(cluster, survivor.launch())
             cluster.renew("operator", survivor)
             cluster.wait_ready()
             self.assertIn("user:leaver", cluster.output("operator", "locks"))

@@ -98,7 +98,7 @@ class Killed(Fault):
         self.node.kill()
 
     def heal(self):
-        self.node.start()
+        self.node.launch()
 
 
 class Frozen(Fault):
@@ -139,7 +139,7 @@ class SlowDns(Fault):
         dns.lookups.clear()
         dns.clients.clear()
         self.node.kill()
-        self.node.start()
+        self.node.launch()
 
     def heal(self):
         self.deployment.dns.delay_s = 0

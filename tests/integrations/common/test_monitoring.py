@@ -173,7 +173,7 @@ def check_on_cluster(queries):
         )
         for process in (agent(cluster, metrics_port), database, tester, prometheus):
             at_the_end.callback(process.stop)
-            process.start()
+            process.launch()
         prometheus.wait_scraped(7, times=2)
         use(cluster)
         eventually("the target is probed", lambda: tester.metric("lapse_probe_rounds_total", "reports") >= 2)

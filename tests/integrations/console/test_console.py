@@ -224,7 +224,7 @@ class Calls(WithCluster):
         stale = console.ask("/lapse.v1.Grants/List", {}, {"lapse-stale": "yes"})
         refused = console.ask("/lapse.v1.Grants/List", {}, {"Connect-Timeout-Ms": "1500"})
         for node in others:
-            node.start()
+            node.launch()
         self.assertEqual((stale.status, refused.status), (200, 504), refused.body)
         self.cluster.wait_ready()
 

@@ -372,7 +372,7 @@ class Outage(ConnectCase):
         node.kill()
         self.assertIn("has not confirmed the logout", dev.ask("POST", "/console/logout", {})[1]["warning"])
         self.assertEqual(dev.ask("GET", "/console/info")[0], 401)
-        node.start()
+        node.launch()
         eventually("the proxy denies the password because of the logout", lambda: "LOCKED" in laptop.psql())
 
 
@@ -388,7 +388,7 @@ class LongOutage(ConnectCase):
         node.kill()
         # The logout times out after 15 seconds, so the certificate has expired when the node starts.
         self.assertIn("retries the logout", dev.ask("POST", "/console/logout", {})[1]["warning"])
-        node.start()
+        node.launch()
         eventually("the proxy denies the password because of the logout", lambda: "LOCKED" in laptop.psql())
 
 
@@ -402,7 +402,7 @@ class InterruptedRenewal(ConnectCase):
         self.issuer.meanwhile = node.kill
         eventually("the node has failed during a renewal", lambda: node.process is None)
         self.assertIn("may still work", dev.ask("POST", "/console/logout", {})[1]["warning"])
-        node.start()
+        node.launch()
         eventually(
             "the console reports the abandoned logout", lambda: "a logout is no longer retried" in self.console.log()
         )
@@ -417,7 +417,7 @@ class Shutdown(ConnectCase):
         self.assertIn("retries the logout", dev.ask("POST", "/console/logout", {})[1]["warning"])
         self.console.stop()
         self.assertIn("a logout is no longer retried", self.console.log())
-        node.start()
+        node.launch()
         eventually("the password is still valid", lambda: laptop.psql() == "orders_read")
 
 

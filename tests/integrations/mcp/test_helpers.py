@@ -118,7 +118,7 @@ class Helpers(unittest.TestCase):
                 self.assertEqual(server.events("ended", tag=agent), [])
                 leader = cluster.leader()
                 leader.kill()
-                self.addCleanup(lambda: (leader.start(), cluster.wait_ready()))
+                self.addCleanup(lambda: (leader.launch(), cluster.wait_ready()))
                 asked_at = time.monotonic()
                 output = cluster.lapse("operator", "revoke", task, "--reason", "enough", code=code)
                 answered_at, alive = time.monotonic(), [

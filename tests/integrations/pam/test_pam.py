@@ -26,7 +26,7 @@ from tests.support import documents, harness
 from tests.support.harness import BUILD, LAPSE, Cluster, as_user, eventually, free_ports
 from tests.integrations.common.mariadb import Mariadb, is_installed
 from tests.integrations.probe.prober import FAULT, RIGHT, Prober
-from tests.support.proxies import Process, fetch
+from tests.support.proxies import Process
 from tests.support.steady import steady_requests
 
 
@@ -110,10 +110,9 @@ class HostAgent(Process):
     """An agent that serves only pam_lapse, on its local socket."""
 
     def __init__(self, cluster):
-        super().__init__("agent", cluster.dir)
+        super().__init__("agent", cluster.dir, ready_port=free_ports(1)[0])
         self.cluster, self.dir = cluster, cluster.dir
         self.socket, self.state = self.dir / "local.sock", self.dir / "sessions"
-        (self.http_port,) = free_ports(1)
         self.write_config()
 
     def write_config(self, lease_ms=10000, more=""):
@@ -131,7 +130,7 @@ scope = host/*
 lease-ms = {lease_ms}
 termination = sessions
 [metrics]
-listen = 127.0.0.1:{self.http_port}
+listen = 127.0.0.1:{self.ready_port}
 [local]
 listen = unix:{self.socket}
 state = {self.state}
@@ -141,13 +140,7 @@ state = {self.state}
 
     def start(self, *prefix):
         self.args = [*prefix, LAPSE, "agent", "--config", self.dir / "agent.conf"]
-        super().start()
-        eventually("the agent decides", self.is_ready)
-        return self
-
-    def is_ready(self):
-        assert self.process.poll() is None, self.log()[-3000:]
-        return fetch(self.http_port, "/readyz")[0] == 200
+        return super().start()
 
     def stop(self, sig=signal.SIGTERM):
         code = super().stop(sig)

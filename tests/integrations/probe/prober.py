@@ -91,7 +91,7 @@ interval-s = {interval_s}
     def raises_no_alarm(self, test, n):
         """Asserts that no error is logged in `n` conclusive rounds, while random nodes are killed or paused one at a
         time."""
-        for begin, end in itertools.cycle(((Node.kill, Node.start), (Node.pause, Node.resume))):
+        for begin, end in itertools.cycle(((Node.kill, Node.launch), (Node.pause, Node.resume))):
             if self.complete() >= n:
                 break
             node, wanted = random.choice(self.cluster.nodes), self.complete() + 2

@@ -45,7 +45,8 @@ class Proxy(Process):
         self.port, self.metrics_port = port or free_ports(1)[0], free_ports(1)[0]
         self.cluster, self.server, self.dir = test.cluster, test.server, test.cluster.dir
         self.statements = self.dir / f"{name}.jsonl"
-        super().__init__(name, self.dir, INTEGRATIONS_LAPSE, "proxy", "--config", self.write(name, settings))
+        command = INTEGRATIONS_LAPSE, "proxy", "--config", self.write(name, settings)
+        super().__init__(name, self.dir, *command, ready_port=self.metrics_port)
 
     def write(self, name, settings):
         certificate, key, ca_file = self.cluster.pki.files(self.identity)

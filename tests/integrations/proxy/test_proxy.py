@@ -57,7 +57,6 @@ class ProxyTest(ProxyCase):
         os.chown(state, 65534, 65534)
         proxy = Proxy(self, "manual", point=f"state-directory = {state}", statements=state / "log").start()
         self.addCleanup(proxy.stop)
-        eventually("the proxy is ready", lambda: fetch(proxy.metrics_port, "/readyz")[0] == 200)
         self.assertEqual(proxy.stop(), 0)
         paths = state / "log", state / "history.json", *state.rglob("*")
         self.assertEqual({path.stat().st_uid for path in paths}, {65534})
@@ -187,7 +186,7 @@ class ProxyTest(ProxyCase):
                 if kill:
                     self.proxy.stop(signal.SIGKILL)
                     self.ended(session)
-                    self.proxy.start()
+                    self.proxy.launch()
                     self.revoked(grant)
                     self.wait_enforced(grant)
                 else:

@@ -307,7 +307,7 @@ class AttackTest(ProxyCase):
     def test_full_disk_hides_no_statement(self):
         self.grant()
         self.session()
-        full = Proxy(self, "full", statements="/dev/full").start()
+        full = Proxy(self, "full", statements="/dev/full").launch()
         self.addCleanup(full.stop, signal.SIGINT)
         eventually(
             "the first statement closes the connection",

@@ -47,7 +47,7 @@ class ProofTest(ProxyCase):
     def start_linked_proxy(self, name):
         """Starts a proxy that uses the symbolic link. Its lease is long, because an expired lease would terminate the
         sessions."""
-        proxy = Proxy(self, name, lease_ms=10000, server=f"unix:{self.dir}/.s.PGSQL.5432").start()
+        proxy = Proxy(self, name, lease_ms=10000, server=f"unix:{self.dir}/.s.PGSQL.5432").launch()
         self.addCleanup(proxy.stop, signal.SIGINT)
         return proxy
 
@@ -242,7 +242,7 @@ balance roundrobin
         self.proxy.stop(signal.SIGKILL)
         os.kill(watchdog, signal.SIGKILL)
         self.assertTrue(self.has_running_statement(self.server))
-        self.proxy.start()
+        self.proxy.launch()
         self.revoked(grant)
         self.wait_enforced(grant)
         self.assertFalse(self.has_running_statement(self.server))
@@ -442,7 +442,7 @@ balance roundrobin
         self.assertTrue(self.has_running_statement(self.server))
         scans = proxy.log().count("left by earlier processes")
         proxy.stop(signal.SIGINT)
-        proxy.start()
+        proxy.launch()
         eventually(
             "the successor has scanned the new server", lambda: proxy.log().count("left by earlier processes") > scans
         )

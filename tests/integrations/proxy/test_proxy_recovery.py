@@ -51,7 +51,7 @@ class RecoveryTest(ProxyCase):
             rename = (*UNSHARE, "sh", "-c", f'hostname {host} && exec "$@"', "sh")
             proxy.args = (*rename, *proxy.args)
         self.addCleanup(proxy.stop, signal.SIGINT)
-        return proxy.start()
+        return proxy.launch()
 
     def connect(self, proxy, user):
         eventually("the proxy admits the session", lambda: proxy.psql(user, "select 1").returncode == 0)
@@ -124,7 +124,7 @@ class RecoveryTest(ProxyCase):
         idle.ask("set application_name = ''; select pg_advisory_unlock_all()")
         self.run_statement(orphan)
         self.crash(first)
-        first.start()
+        first.launch()
         self.revoked(grant)
         self.wait_enforced(grant)
         self.assertEqual(self.server.backends("orders_write"), [])
@@ -238,7 +238,7 @@ class RecoveryTest(ProxyCase):
         grant, bystander = self.grant("write"), self.connect(sibling, "read")
         self.connect(first, "write").ask("begin; update orders set state = 'prepared'; prepare transaction 'one'")
         self.crash(first)
-        first.start()
+        first.launch()
         self.revoked(grant)
         self.wait_enforced(grant)
         self.assertEqual(self.server.sql("select gid from pg_prepared_xacts"), "")

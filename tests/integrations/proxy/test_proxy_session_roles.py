@@ -81,7 +81,7 @@ class SessionRoles(ProxyCase):
     def start_proxy(self, name="proxy", **settings):
         proxy = self.make_proxy(name, **settings)
         self.addCleanup(proxy.stop, signal.SIGINT)
-        proxy.start()
+        proxy.launch()
         eventually("the proxy has scanned its server", lambda: SCAN_COMPLETE in proxy.log())
         return proxy
 
@@ -376,7 +376,7 @@ class SessionRoles(ProxyCase):
             eventually("the proxy has been killed", lambda: proxy.process is None and not relay.hooks)
             for role in self.roles():
                 self.assertEqual(self.log_in(role, password="mine").returncode, 2, step)
-            proxy.start()
+            proxy.launch()
         self.revoked(grant)
         self.wait_enforced(grant)
         self.assertEqual(self.server.sql("select count(*) from pg_stat_activity where usename ^@ 'lapse_sess'"), "1")
@@ -404,7 +404,7 @@ class SessionRoles(ProxyCase):
         self.run_as("lapse_proxy", f"revoke orders_write from {expelled.role}; drop role {dropped.role}")
         self.assertFalse(self.revoked(grant)[0])
         self.assertEqual(self.server.sql(sleeping), "3")
-        proxy.start()
+        proxy.launch()
         self.wait_enforced(grant)
         self.assertEqual(self.server.sql(f"{sleeping} union all select count(*) from pg_prepared_xacts"), "0\n0")
 

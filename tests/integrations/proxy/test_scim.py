@@ -22,7 +22,6 @@ class Scim(ScimCase):
             cls.server.sql(SCHEMA)
             cls.proxy = Proxy(cls).start()
             cls.addClassCleanup(cls.proxy.stop)
-            eventually("the proxy is ready", lambda: "deciding" in cls.proxy.log())
 
     def psql(self, name):
         """Opens a session for this user through the proxy, under a grant that the user has requested."""
@@ -70,7 +69,7 @@ class Scim(ScimCase):
             requested = pool.submit(entra.set_active, user, False)
             leader.kill()
             response = requested.result()
-        leader.start()
+        leader.launch()
         self.assertEqual(response.status, 200, response.body)
         self.assertEqual(self.leavers()["sub-dev2"], "LEAVER_DISABLED")
         receipts = eventually(

@@ -152,7 +152,7 @@ class OnPostgresql(unittest.TestCase):
 
     def restart_proxy(self):
         starts = self.point.log().count("deciding") if self.point.log_path.exists() else 0
-        self.point.start()
+        self.point.launch()
         eventually("the proxy is ready", lambda: self.point.log().count("deciding") > starts)
 
     def check(self):
@@ -342,7 +342,7 @@ class OnPostgresql(unittest.TestCase):
         cluster.nodes[0].start()
         cluster.wait_ready()
         scans = self.server.log().count("lapse proxy: scan")
-        self.point.start()
+        self.point.launch()
         eventually("three more scans have run", lambda: self.server.log().count("lapse proxy: scan") >= scans + 3)
         self.assertEqual(
             (findings_of(self.resource), scan_of(self.resource)),

@@ -200,7 +200,7 @@ class Deployment(contextlib.ExitStack):
             lease_ms=LEASE_MS,
             point=f"state-directory = {self.dir}/orders.state",
             statements=self.dir / "statements/orders.jsonl",
-        ).start()
+        ).launch()
 
     def probe(self, name, path):
         """Returns the status and the body of a point's /readyz or /healthz."""

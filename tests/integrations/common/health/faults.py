@@ -67,7 +67,7 @@ def kill_nodes(deployment, *ids):
         node.kill()
     yield
     for node in select_nodes(deployment, ids):
-        node.start()
+        node.launch()
     wait_for_nodes(deployment)
 
 
@@ -96,7 +96,7 @@ def restart_with_clock(deployment, ids, offset, is_reboot):
             (node.dir / "clock").unlink(missing_ok=True)
     for node in select_nodes(deployment, ids):
         node.place = ["env", *map("=".join, wrong_clock(offset).items())] if offset else []
-        node.start()
+        node.launch()
     wait_for_nodes(deployment)
 
 

@@ -135,7 +135,7 @@ def test_all_displays_name_the_fault_until_it_is_repaired(shared, fault):
 def restart_nodes(deployment, alerts):
     for node in deployment.cluster.nodes:
         assert node.kill(signal.SIGTERM) == 0
-        node.start()
+        node.launch()
         deployment.cluster.wait_ready()
         eventually(
             "the node has caught up",

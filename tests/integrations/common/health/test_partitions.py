@@ -42,7 +42,7 @@ def kill(partitions, node_id):
     try:
         yield
     finally:
-        partitions.nodes[node_id].start()
+        partitions.nodes[node_id].launch()
 
 
 @contextlib.contextmanager

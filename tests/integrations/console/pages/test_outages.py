@@ -88,7 +88,7 @@ class Outages(Pages):
         oncall.browser.refresh()
         oncall.sees("No quorum", "dev1 requests read on db/prod/orders")
         for node in away:
-            node.start()
+            node.launch()
         oncall.sees("Live")
         oncall.sees_no_more("No quorum")
         self.assertEqual(

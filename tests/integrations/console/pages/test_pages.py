@@ -176,7 +176,7 @@ class Access(Pages):
         leader.kill()
         dev.sees("Revoked")
         cluster.leader()
-        leader.start()
+        leader.launch()
         self.reconnect_points(cluster, points)
         operator.sees("Access has ended everywhere in", *[f"edge-{i}" for i in range(4)], "ms")
 
