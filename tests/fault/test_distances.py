@@ -10,7 +10,7 @@ import types
 import pytest
 
 from tests.support import namespaces, network
-from tests.support.harness import LONG_LEASES, Cluster, eventually
+from tests.support.harness import LONG_LEASES, SINGLE_PATH, Cluster, eventually
 from tests.support.network import FAR, HERE
 from tests.support.probe import WithProbes
 
@@ -33,9 +33,8 @@ class Distances(WithProbes):
             places=[(HERE, ())] * 3,
             settings={
                 **LONG_LEASES,
+                **SINGLE_PATH,
                 "limits-connections-per-principal": lambda node: 3 if node.id == 3 else 100,
-                # Points with a second stream would leave the near node if a busy machine delayed it for 250 ms.
-                "limits-second-streams": "no",
             },
         )
 

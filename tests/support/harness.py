@@ -401,6 +401,9 @@ class Node:
 
 # Allows leases that are too long to expire during a test, even on a busy machine.
 LONG_LEASES = {"limits-lease-ms-max": 60000}
+# Disables standby connections, and with them second streams, copies of slow revocations, and moves after a hint. These
+# depend on timing, so a test that counts messages, log entries or connections needs this setting.
+SINGLE_PATH = {"limits-standby-connections": 0}
 # Exempts all users from the quota, which holds about 3,000 small grants or 190 of the largest.
 BULK_REQUESTERS = {"limits-bulk-requesters": "user:*"}
 # Lets one requester write 1,000 of the largest grants per second, for a test that needs much data.
