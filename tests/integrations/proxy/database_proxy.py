@@ -110,6 +110,8 @@ class Raw:
         context.check_hostname = False
         context.load_cert_chain(certificate, key)
         plain = socket.create_connection(("127.0.0.1", proxy.port))
+        if not waits:  # Otherwise the startup message can be 40 ms late, and a later client overtakes this login.
+            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         plain.sendall(struct.pack("!II", 8, 80877103))
         assert plain.recv(1) == b"S"
         self.socket = context.wrap_socket(plain)

@@ -438,7 +438,10 @@ class SessionRoles(ProxyCase):
         relay.hooks[STEPS[1]] = fail_over
         done = proxy.psql("write", "set role none; alter role current_user password 'mine'")
         self.assertIn("cannot verify that the session's role has lost LOGIN", done.stderr)
-        (role,) = self.roles("rolcanlogin", standby)
+        # The failed login starts the proxy's readiness probe, whose own role has LOGIN for a moment.
+        (role,) = eventually(
+            "one role has LOGIN", lambda: len(roles := self.roles("rolcanlogin", standby)) == 1 and roles
+        )
         self.assertIn("password authentication failed", self.log_in(role, password="mine", server=standby).stderr)
 
         bystander, new = self.connect_bystander(proxy), self.connect(proxy)
