@@ -370,8 +370,9 @@ class Model:
 
     def must_admit(self, request, time):
         """Returns whether a grant has allowed the request from its sending until this time."""
-        is_paused = time - request.sent >= RESTART_PAUSE_S and self.is_disturbed(
-            request, request.sent, time, "is_restart"
+        is_paused = any(
+            each.is_restart and each.began + RESTART_PAUSE_S <= time and request.sent < each.ended
+            for each in request.point.disturbances
         )
         if is_paused or self.is_disturbed(request, request.sent, time, "is_outage"):
             return False
