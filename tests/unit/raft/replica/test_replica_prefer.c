@@ -25,10 +25,10 @@ static struct three start_cluster(void)
     return (struct three){fixture, first, &fixture->nodes[first->id % 3], &fixture->nodes[(first->id + 1) % 3]};
 }
 
-static void set_preference(struct fixture *fixture, const struct fixture_node *best, const struct fixture_node *next)
+static void submit_preference(struct fixture *fixture, struct fixture_write *write, const struct fixture_node *best,
+                              const struct fixture_node *next)
 {
     struct leader_preference preference = {.n_nodes = (uint32_t)(best != NULL) + (next != NULL)};
-    struct fixture_write write;
     struct role_binding operator;
     struct buf value;
     struct fixture_node *leader = fixture_leader(fixture);
@@ -44,11 +44,17 @@ static void set_preference(struct fixture *fixture, const struct fixture_node *b
                                     .principal = operator.member,
                                     .domains_revision = store_local_domains(replica_store(leader->replica))->revision,
                                     .prefer_leader.preference = buf_slice(&value)};
-    fixture_command(leader, &write, &command, 1000);
+    fixture_command(leader, write, &command, 10000);
+    buf_free(&value);
+}
+
+static void set_preference(struct fixture *fixture, const struct fixture_node *best, const struct fixture_node *next)
+{
+    struct fixture_write write;
+    submit_preference(fixture, &write, best, next);
     fixture_run(fixture, 10);
     expect_eq(write.done, 1);
     expect_eq(write.outcome.error.code, LAPSE_OK, "%s", write.outcome.error.message);
-    buf_free(&value);
 }
 
 static struct fixture_node *leader_after(struct fixture *fixture, int64_t ms)
@@ -68,6 +74,26 @@ Test(replica_prefer, the_best_available_node_leads_and_leadership_is_stable)
     expect_eq(leader_after(t.fixture, ENOUGH_MS), t.b);
     uint64_t term = fixture_status(t.b).term;
     expect_eq(fixture_status(leader_after(t.fixture, 30000)).term, term);
+    fixture_free(t.fixture);
+}
+
+Test(replica_prefer, no_transfer_starts_while_a_new_preference_is_uncommitted)
+{
+    struct three t = start_cluster();
+    const uint64_t term = fixture_status(t.first).term;
+    struct fixture_write write;
+    fixture_run(t.fixture, ENOUGH_MS);
+    replica_suspend_preference(t.first->replica, true);
+    set_preference(t.fixture, t.b, NULL);
+    t.b->hold_disk = t.c->hold_disk = true;
+    submit_preference(t.fixture, &write, t.first, NULL);
+    fixture_run(t.fixture, 10);
+    replica_suspend_preference(t.first->replica, false);
+    fixture_run(t.fixture, 500); /* The leader checks the preference in this time. */
+    t.b->hold_disk = t.c->hold_disk = false;
+    expect_eq(leader_after(t.fixture, ENOUGH_MS), t.first);
+    expect_eq(fixture_status(t.first).term, term);
+    expect(write.done == 1 && write.outcome.error.code == LAPSE_OK, "%s", write.outcome.error.message);
     fixture_free(t.fixture);
 }
 
