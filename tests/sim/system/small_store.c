@@ -32,6 +32,11 @@ void small_store_draw(void)
               limits.requester_bytes_max, limits.request_ids_max);
 }
 
+uint32_t small_store_get_ended_grants_max(void)
+{
+    return limits.ended_grants_max;
+}
+
 WRAP(struct store *, store_new, (const struct store_options *given))
 {
     return __real_store_new(feature_is_enabled(WITH_SMALL_STORE) ? &limits : given);

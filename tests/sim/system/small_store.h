@@ -7,6 +7,8 @@
 
 /* Draws the limits. Call it before the first store is created. */
 void small_store_draw(void);
+/* Returns the number of ended grants that the store keeps, or 0 if that limit has the product's default. */
+uint32_t small_store_get_ended_grants_max(void);
 /* Returns whether the store has as many live grants as it can hold, so that it must reject a request. */
 bool small_store_is_full(void);
 /* Returns whether the store must assume that the drawn limits have removed some ended grant. */

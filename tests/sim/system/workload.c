@@ -11,10 +11,13 @@
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/points.h"
+#include "tests/sim/system/small_store.h"
 
 #define GROUP "group:dba"
 #define PLAIN_POLICY "plain"
 #define MANY_DERIVED_GRANTS 50
+/* Number of grants in a run from which users no longer request many grants at once. */
+#define MANY_GRANTS 300
 #define CALL_TIMEOUT_MS 3000
 #define HOUR_MS 3600000
 
@@ -221,6 +224,26 @@ static void derive_grants(struct lapse_client *client, const struct known_grant 
     }
 }
 
+/* Derives a short grant, and requests as many unrelated grants as the store keeps after their end. They expire just
+ * after the derived grant, so the store removes that grant before an enforcement point has reported its sessions. */
+static void derive_before_mass_expiry(struct lapse_client *client, const struct known_grant *parent)
+{
+    char resource[NAME_SIZE];
+    const int64_t deadline_ms = history_time_ms() + sim_between(1000, 3000);
+    struct lapse_request_args derived = {.subject = "user:helper",
+                                         .resource = parent->resource,
+                                         .parent = parent->id_text,
+                                         .policy = parent->policy,
+                                         .deadline_ms = deadline_ms};
+    struct lapse_request_args unrelated = {
+        .subject = parent->subject, .resource = resource, .policy = PLAIN_POLICY, .deadline_ms = deadline_ms + 1};
+    bool is_granted = request_grant(client, &derived) != NULL;
+    for (uint32_t i = 0; i < small_store_get_ended_grants_max() && is_granted; i++) {
+        name_resource(resource, TRANSIENT_AREA);
+        is_granted = request_grant(client, &unrelated) != NULL;
+    }
+}
+
 /* Attaches a bearer token to one of the subject's grants, or to a grant that the subject has derived for the helper.
  * `login` is the login that the client presents, or NULL. */
 static void attach_token(struct lapse_client *client, const char *subject, const struct known_login *login)
@@ -255,8 +278,11 @@ static void request_new_grant(struct lapse_client *client, const struct person *
     const struct known_grant *grant = request_grant(client, &args);
     if (grant == NULL || args.max_uses > 0)
         return;
-    if (feature_is_enabled(WITH_MANY_DERIVED_GRANTS) && sim_chance(40) && world.n_grants < 300)
+    if (feature_is_enabled(WITH_MANY_DERIVED_GRANTS) && sim_chance(40) && world.n_grants < MANY_GRANTS)
         derive_grants(client, grant, MANY_DERIVED_GRANTS);
+    else if (feature_is_enabled(WITH_DERIVED_GRANTS) && small_store_get_ended_grants_max() != 0 &&
+             world.n_grants < MANY_GRANTS && sim_chance(70))
+        derive_before_mass_expiry(client, grant);
     else if (feature_is_enabled(WITH_DERIVED_GRANTS) && sim_chance(50))
         derive_grants(client, grant, 1);
 }
