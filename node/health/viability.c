@@ -74,7 +74,9 @@ static struct leader_view collect_evidence(const struct node_health *health, uin
         if (member->id == diagnosis.self || !member->is_voter) {
             evidence->reaches[i] = VIABILITY_ALL;
         } else if (is_report_outdated(health, member->id)) {
-            evidence->reaches[i] = view.self;
+            /* A voter may never catch up while this leader's disk hangs, so the other end then decides for it too. */
+            const bool is_blocked = replica_disk_works_at(health->context->replica, member->id);
+            evidence->reaches[i] = is_blocked ? VIABILITY_ALL : view.self;
             view.outdated |= 1u << i;
         } else {
             evidence->reaches[i] = report->reached_members;

@@ -12,13 +12,14 @@ import pytest
 
 from tests.fault.hostile import Cluster, eventually
 from tests.support.agent import Agent
-from tests.support.harness import BUILD, LONG_LEASES, grpc, message
+from tests.support.harness import BUILD, LARGE_WRITES, LONG_LEASES, grpc, message
 from tests.support.login_cluster import Issuer, LoginCluster, Person
 from tests.support.probe import WithProbes
 
 pytestmark = [pytest.mark.usefixtures("default_timing"), pytest.mark.no_sanitizer, pytest.mark.slow]
 
 HUNG_DISK = BUILD / "tests/fault/libhung-disk.so"
+LOADED_BYTES = 8 << 20  # DEFAULT_LOADED_BYTES in raft/replica/replica.c
 REPORTS_READ_S = 1  # LIMIT_REPORTS_READ_MS
 
 
@@ -63,6 +64,26 @@ class HungDisk(unittest.TestCase):
             hung.launch()
             eventually("the point has returned to the near node", hung.is_ready)
             cluster.assert_one_history()
+
+    def test_G11_a_hung_leader_is_replaced_with_a_follower_that_has_no_entry_of_its_term(self):
+        """That follower is needed for a majority, and can catch up only from a leader whose disk works."""
+        with self.cluster(settings=LARGE_WRITES) as cluster:
+            behind = cluster.followers()[0]
+            behind.kill()
+            labels = [{"key": f"k{k}", "value": "v" * 250} for k in range(16)]
+            terms = {"subject": "user:dev1", "actions": ["read"], "duration_ms": 600_000, "labels": labels}
+            leader = cluster.leader()
+            for i in range(LOADED_BYTES // 4000):
+                cluster.grants("dev1", "Request", leader, resource=f"db/t{i}", justification="test", **terms)
+            cluster.lapse("operator", "cluster", "transfer")
+            hung, (other,) = cluster.leader(), cluster.followers()
+            grant = cluster.request_active(hung)
+            self.switches[hung.id - 1].touch()
+            eventually("the leader's disk hangs", lambda: hung.metric("lapse_disk_stalled"))
+            behind.launch()
+            eventually("the other node leads", lambda: other.metric("lapse_is_leader") and other.is_ready())
+            cluster.grants("operator", "Revoke", other, grant_id=grant.id, reason="possible again")
+            self.switches[hung.id - 1].unlink()
 
     def test_G11_a_hang_of_all_disks_for_12_s_denies_no_check(self):
         """The followers' disks hang last, so they have committed entries without the leader's disk."""
