@@ -89,7 +89,7 @@ FURTHER_DEFECTS = {
             "except (Exception, asyncio.CancelledError) as": "except OSError as",
             "except Exception as error:  # Rule": "except (Error, OSError, EOFError) as error:  # Rule",
             "        if self._task:\n            self._task.cancel()\n": "",
-            "        # Rule \"Discard buffered data\".": "        self._task and self._task.cancel()  #",
+            '        # Rule "Discard buffered data".': "        self._task and self._task.cancel()  #",
         },
     ),
     "ignores events": ("close-every-named-connection", {TERMINATE: "pass"}),
