@@ -97,7 +97,8 @@ static void observe_leader(struct cluster_clock *clock, const struct clock_sampl
         clock->ceiling_us = CLOCK_NONE;
     }
     update_ceiling(clock, sample, boot_us);
-    if (clock->current.lower == CLOCK_NONE || boot_us - clock->bucket_us >= BUCKET_US) {
+    /* An upper bound is only as recent as its echo, so a leader that receives nothing cannot replace precise bounds. */
+    if (clock->current.lower == CLOCK_NONE || sample->echo_us - clock->bucket_us >= BUCKET_US) {
         clock->previous = clock->current;
         clock->current = no_bounds;
         clock->bucket_us = boot_us;
@@ -105,11 +106,11 @@ static void observe_leader(struct cluster_clock *clock, const struct clock_sampl
     if (has_jumped(clock, sample->time_us - boot_us))
         clock->current = clock->previous = no_bounds;
     clock->round_trip_us = sample->round_trip_us;
-    int64_t upper = sample->echo_us > 0 ? sample->time_us - sample->echo_us : CLOCK_NONE;
     clock->current.lower = max_i64(clock->current.lower, sample->time_us - boot_us);
-    if (upper != CLOCK_NONE && (clock->current.upper == CLOCK_NONE || upper < clock->current.upper))
-        clock->current.upper = upper;
-    clock->current.newest_us = boot_us;
+    if (sample->echo_us <= 0)
+        return;
+    clock->current.upper = min_known(clock->current.upper, sample->time_us - sample->echo_us);
+    clock->current.newest_us = max_i64(clock->current.newest_us, sample->echo_us);
 }
 
 /* Returns the difference between the wall clocks that network delay cannot explain. The sender read its clock between

@@ -10,8 +10,8 @@
  *   cluster time at r <= T + (r - e)          -> upper offset = T - e
  *
  * A follower keeps the best bounds from the last one to two seconds of frames, in two alternating buckets. Old bounds
- * are dropped because clocks drift, but only when newer ones arrive. A follower without contact keeps counting at the
- * rate of its own clock. These bounds ignore drift and serve as estimates for a change of leader.
+ * are dropped because clocks drift, but only when a frame echoes a newer stamp. Otherwise a follower keeps counting at
+ * the rate of its own clock. These bounds ignore drift and serve as estimates for a change of leader.
  *
  * The ceiling. Deadlines are checked against an upper bound that allows for drift (base/drift.h):
  *
@@ -76,7 +76,7 @@
 struct clock_bounds {
     /* Greatest lower bound and smallest upper bound of cluster time minus the boot clock, or CLOCK_NONE. */
     int64_t lower, upper;
-    int64_t newest_us; /* Boot time of the latest sample. */
+    int64_t newest_us; /* Boot time of the latest sample of `upper`, which is dated by its echo. */
 };
 
 struct clock_voice {

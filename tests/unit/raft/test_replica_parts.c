@@ -169,6 +169,52 @@ Test(cluster_clock, with_wide_bounds_a_leader_continues_from_an_early_time)
     expect_eq(cluster_clock_now(&clock, 7 * SECOND), 107 * SECOND);
 }
 
+/* Delivers heartbeats that all echo `echo_us`, as a leader does that receives nothing. Cluster time is 100 s ahead of
+ * the boot clock at `echo_us`, and `drift_percent` faster. */
+static void deliver_unanswered_heartbeats(struct cluster_clock *clock, int64_t echo_us, int64_t until_us,
+                                          int64_t drift_percent)
+{
+    for (int64_t now_us = echo_us; now_us <= until_us; now_us += SECOND / 10)
+        deliver_sample(clock, 1, true, 1, 100 * SECOND + now_us + (now_us - echo_us) * drift_percent / 100, 0, echo_us,
+                       now_us);
+}
+
+Test(cluster_clock, time_does_not_jump_after_a_leader_that_could_only_send)
+{
+    struct cluster_clock clock;
+    cluster_clock_init(&clock);
+    deliver_unanswered_heartbeats(&clock, 5 * SECOND, 9 * SECOND, 0);
+    /* The link recovers, and the leader fails while it responds to the frames that were queued. */
+    for (int64_t echo_us = 5 * SECOND; echo_us <= 8 * SECOND; echo_us += SECOND / 10)
+        deliver_sample(&clock, 1, true, 1, 109 * SECOND, 0, echo_us, 9 * SECOND);
+    cluster_clock_begin_leading(&clock, 9, 10 * SECOND);
+    expect(establish_time(&clock, trio, 3, 10 * SECOND, WALL));
+    expect_eq(cluster_clock_now(&clock, 10 * SECOND), 110 * SECOND);
+}
+
+Test(cluster_clock, G3_time_is_not_delayed_after_a_faster_leader_that_could_only_send)
+{
+    for (int64_t silence_us = SECOND; silence_us <= 30 * SECOND; silence_us += SECOND) {
+        const int64_t now_us = 5 * SECOND + silence_us, time_us = 100 * SECOND + now_us + silence_us / 100;
+        struct cluster_clock clock;
+        cluster_clock_init(&clock);
+        deliver_unanswered_heartbeats(&clock, 5 * SECOND, now_us, 1);
+        expect_geq(cluster_clock_upper_estimate(&clock, now_us), time_us);
+        cluster_clock_begin_leading(&clock, 9, now_us);
+        expect(establish_time(&clock, trio, 3, now_us, WALL));
+        expect_geq(cluster_clock_now(&clock, now_us), time_us);
+    }
+}
+
+Test(cluster_clock, the_bounds_follow_a_slower_leader_that_responds)
+{
+    struct cluster_clock clock;
+    cluster_clock_init(&clock);
+    for (int64_t now_us = SECOND; now_us <= 100 * SECOND; now_us += SECOND / 10)
+        deliver_sample(&clock, 1, true, 1, WALL + now_us * 99 / 100, 0, now_us - SECOND / 10, now_us);
+    expect_leq(cluster_clock_now(&clock, 100 * SECOND), WALL + 99 * SECOND + 25000);
+}
+
 /* Between distant nodes, a follower's lower and upper bounds on cluster time are always a round trip apart. If each new
  * leader continued from its upper bound, every election would permanently advance cluster time. */
 Test(cluster_clock, a_new_leader_of_distant_nodes_continues_from_the_time_of_the_last_one)
