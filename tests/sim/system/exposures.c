@@ -252,6 +252,16 @@ static bool lists_load_grant(const struct exposure *exposure)
     return false;
 }
 
+/* Returns whether the command's person may have presented the grant's bearer token at an instance that has not
+ * confirmed the command. Only that instance has the presenters of its sessions (docs/design/exposures.md#windows). */
+static bool may_have_presented_token(const struct command_run *command, const struct exposure *exposure,
+                                     const struct known_grant *grant)
+{
+    return exposure->kind == EXPOSURE_UNCONFIRMED && grant->has_token &&
+           (command->coverage == COVERS_PERSON || command->coverage == COVERS_PERSON_GRANTS ||
+            command->coverage == COVERS_LOGIN);
+}
+
 /* Returns whether the command may end a use of a grant that the exposure's instance could have used. The summary
  * keeps one period for removed grants, so two of them can enclose the window (docs/design/exposures.md#windows). */
 static bool ends_use_in_window(const struct command_run *command, const struct exposure *exposure)
@@ -263,7 +273,7 @@ static bool ends_use_in_window(const struct command_run *command, const struct e
     for (uint32_t i = 0; i < world.n_grants; i++) {
         const struct known_grant *grant = world.grants[i];
         if (grant->original->activated_ms == 0 || !scope_overlaps(exposure->scope, slice_str(grant->resource)) ||
-            !may_end_use(command, grant))
+            !(may_end_use(command, grant) || may_have_presented_token(command, exposure, grant)))
             continue;
         const bool is_before = grant->ended_revision != 0 && grant->ended_revision <= exposure->after_revision;
         const bool is_after = exposure->until_ms != 0 && grant->original->activated_ms > exposure->until_ms;

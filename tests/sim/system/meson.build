@@ -75,6 +75,7 @@ system_tests = {
   'sim G10 rollback': ['--first', '5001', '--seeds', '15', '--with', 'rollback'],
   'sim G5 with a small store': ['--first', '22001', '--seeds', '30', '--with', 'small-store,derived-grants,extensions,stuck-sessions,short-grants', short_runs],
   'sim G11 with a random configuration': ['--first', '23001', '--seeds', '50', '--with', 'swarm'],
+  'sim of an offboarding that fails for a bearer token': ['--seed', '2338130681', '--with', 'swarm'],
   # One seed of these profiles costs as much as ten of the others, so their names exclude them from the runs with new seeds.
   'sim of G11 under load': ['--seeds', '5', '--with', 'sustained-load,distant-points'],
   'sim of G11 with large batches': ['--seeds', '4', '--with', 'large-batch,distant-points'],
