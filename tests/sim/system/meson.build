@@ -46,6 +46,8 @@ synchronizing_runs = [short_runs, '--with', 'slow-activation,extensions,kept-ses
                       '--without', 'faults,five-nodes,many-derived-grants,low-limits,checker']
 overlapping_runs = [short_runs, '--with', 'revoke-ticket,paced-revocations,extensions,shared-resources']
 second_stream_runs = [short_runs, '--with', 'single-paths,point-partition,point-slow-link', '--without', 'level-changes']
+paused_node_runs = [short_runs, '--with', 'node-pause', '--without', 'many-derived-grants,point-kill,point-stop,point-replace,point-lock',
+                    '--without', 'quorum-loss,node-kill,node-power-loss,node-stop']
 system_tests = {
   'sim G5 the barrier': ['--seeds', '200'],
   # Without faults, more commands succeed, and each success is checked.
@@ -74,6 +76,7 @@ system_tests = {
   'sim G10 restore': ['--first', '4001', '--seeds', '15', '--with', 'restore', '--without', 'rollback'],
   'sim G10 rollback': ['--first', '5001', '--seeds', '15', '--with', 'rollback'],
   'sim G5 with a small store': ['--first', '22001', '--seeds', '30', '--with', 'small-store,derived-grants,extensions,stuck-sessions,short-grants', short_runs],
+  'sim G9 with a small store and paused nodes': ['--first', '24001', '--seeds', '40', '--with', 'small-store', paused_node_runs],
   'sim G11 with a random configuration': ['--first', '23001', '--seeds', '50', '--with', 'swarm'],
   'sim of an offboarding that fails for a bearer token': ['--seed', '2338130681', '--with', 'swarm'],
   # One seed of these profiles costs as much as ten of the others, so their names exclude them from the runs with new seeds.

@@ -74,3 +74,8 @@ bool small_store_may_lack_grants(void)
 {
     return small_store_may_have_removed(-limits.ended_retention_ms * MILLISECOND / 2);
 }
+
+bool small_store_may_have_evicted_key(uint64_t revision, uint64_t later_revision)
+{
+    return limits.request_ids_max != 0 && later_revision > revision + limits.request_ids_max;
+}

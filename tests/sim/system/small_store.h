@@ -15,5 +15,8 @@ bool small_store_is_full(void);
 bool small_store_may_lack_grants(void);
 /* Returns whether the drawn limits may have removed a grant or a barrier that ended at the true time `ended_us`. */
 bool small_store_may_have_removed(int64_t ended_us);
+/* Returns whether the drawn limits may have evicted the request key of the command at `revision` before
+ * `later_revision`, so that a late attempt of that command takes effect again (G1). */
+bool small_store_may_have_evicted_key(uint64_t revision, uint64_t later_revision);
 
 #endif
