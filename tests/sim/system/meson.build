@@ -79,6 +79,7 @@ system_tests = {
   'sim G9 with a small store and paused nodes': ['--first', '24001', '--seeds', '40', '--with', 'small-store', paused_node_runs],
   'sim G11 with a random configuration': ['--first', '23001', '--seeds', '50', '--with', 'swarm'],
   'sim of an offboarding that fails for a bearer token': ['--seed', '2338130681', '--with', 'swarm'],
+  'sim of a delayed report of a memory shortage': ['--seed', '160731784', '--with', 'swarm'],
   # One seed of these profiles costs as much as ten of the others, so their names exclude them from the runs with new seeds.
   'sim of G11 under load': ['--seeds', '5', '--with', 'sustained-load,distant-points'],
   'sim of G11 with large batches': ['--seeds', '4', '--with', 'large-batch,distant-points'],
