@@ -19,7 +19,7 @@
 #include "tests/sim/system/points.h"
 #include "tests/sim/system/runtime/wrap.h"
 
-#define REVISIONS_MAX 524288u
+#define REVISIONS_MAX 1048576u
 #define RECENT_GRANTS 80u
 /* Maximum age of a committed event that a progress message omits: the 2 s of G7, and 100 ms for the difference between
  * two nodes' estimates of cluster time. */
