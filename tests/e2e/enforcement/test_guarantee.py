@@ -202,7 +202,7 @@ class Guarantee(WithProbes):
     def kill_guard(self, victim):
         def fault():
             victim.kill()
-            return victim.launch
+            return victim.start
 
         return fault
 
