@@ -16,6 +16,7 @@ struct directory {
     const struct core_context *context;
     struct directory_ids ids;
     struct log_position position; /* Position of this node's log. */
+    uint64_t found_last_index;    /* Index of the log's last entry at startup. */
     bool has_unsaved;             /* A peer's new log position was not saved yet. */
     int64_t saved_ms;
     struct side_file latest;
@@ -48,6 +49,7 @@ lapse_result directory_open(struct directory *directory, struct lapse_error *err
 lapse_result directory_begin(struct directory *directory, const struct log_state *state, struct lapse_error *error)
 {
     directory->position = log_position_found(state);
+    directory->found_last_index = log_position_found_last_index(state);
     side_file_open(&directory->latest, directory->context->disk, LATEST, DIRECTORY_IDS_BYTES_MAX);
     if (lapse_is_ok(side_file_read(&directory->latest, error)))
         directory_ids_take_positions(&directory->ids, buf_slice(&directory->latest.image));
@@ -113,6 +115,11 @@ void directory_housekeep(struct directory *directory)
 struct directory_claim directory_own_claim(const struct directory *directory)
 {
     return (struct directory_claim){.id = directory->ids.own, .position = directory->position};
+}
+
+uint64_t directory_found_last_index(const struct directory *directory)
+{
+    return directory->found_last_index;
 }
 
 void directory_on_storage_done(struct directory *directory, const struct storage_job *job)

@@ -23,6 +23,8 @@ void directory_free(struct directory *directory);
 
 /* Returns the id and the log position that this node presents to the others. */
 struct directory_claim directory_own_claim(const struct directory *directory);
+/* Returns the index of the last entry of this node's log at startup. */
+uint64_t directory_found_last_index(const struct directory *directory);
 /* Advances this node's log position after a disk job. */
 void directory_on_storage_done(struct directory *directory, const struct storage_job *job);
 

@@ -1,13 +1,14 @@
 #include "raft/log/log_position.h"
 
+uint64_t log_position_found_last_index(const struct log_state *state)
+{
+    return state->n_entries > 0 ? state->first_index + state->n_entries - 1 : state->snapshot.index;
+}
+
 struct log_position log_position_found(const struct log_state *state)
 {
-    uint64_t term = state->snapshot.term, index = state->snapshot.index; /* Both are 0 without a snapshot. */
-    if (state->n_entries > 0) {
-        term = state->entries[state->n_entries - 1].term;
-        index = state->first_index + state->n_entries - 1;
-    }
-    return (struct log_position){state->term, term == state->term ? index : 0};
+    const uint64_t term = state->n_entries > 0 ? state->entries[state->n_entries - 1].term : state->snapshot.term;
+    return (struct log_position){state->term, term == state->term ? log_position_found_last_index(state) : 0};
 }
 
 bool log_position_advance(struct log_position *position, const struct storage_job *job)

@@ -20,6 +20,8 @@ static inline bool log_position_is_behind(struct log_position a, struct log_posi
 
 /* Returns the position of a log at startup. */
 struct log_position log_position_found(const struct log_state *state);
+/* Returns the index of a log's last entry at startup, whatever its term, or 0 if the log is empty. */
+uint64_t log_position_found_last_index(const struct log_state *state);
 /* Advances the position for a finished storage job. Returns false if the position is unchanged. */
 bool log_position_advance(struct log_position *position, const struct storage_job *job);
 

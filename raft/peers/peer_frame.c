@@ -40,7 +40,8 @@ enum {
     HELLO_POINTS = 37,
     HELLO_LAST_AUDIT_BACKUP_S = 38,
     HELLO_CONNECTED_MEMBERS = 39,
-    HELLO_REACHED_MEMBERS = 40
+    HELLO_REACHED_MEMBERS = 40,
+    HELLO_LAST_INDEX = 41
 };
 
 static void put_audit_inventory(struct wire_writer *writer, const struct audit_inventory *inventory)
@@ -93,6 +94,7 @@ lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
     wire_put_uint(&writer, HELLO_LAST_AUDIT_BACKUP_S, (uint64_t)hello->health.last_audit_backup_s);
     wire_put_uint(&writer, HELLO_CONNECTED_MEMBERS, hello->health.connected_members);
     wire_put_uint(&writer, HELLO_REACHED_MEMBERS, hello->health.reached_members);
+    wire_put_uint(&writer, HELLO_LAST_INDEX, hello->last_index);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
@@ -172,6 +174,9 @@ static bool decode_field(const struct wire_field *field, struct peer_hello *hell
         return field->type == WIRE_VARINT;
     case HELLO_FOUND_INDEX:
         hello->found.index = field->value;
+        return field->type == WIRE_VARINT;
+    case HELLO_LAST_INDEX:
+        hello->last_index = field->value;
         return field->type == WIRE_VARINT;
     case HELLO_MEMBERS:
         hello->members = field->bytes;

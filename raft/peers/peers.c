@@ -17,6 +17,7 @@
 #include <openssl/rand.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
 
@@ -366,6 +367,7 @@ static struct peers *peers_new(uv_loop_t *loop, const struct peers_options *opti
     peers->login_port = options->login_port;
     peers->directory_id = options->directory_id;
     peers->position = peers->found = options->position;
+    peers->last_index = peers->found_last_index = options->last_index;
     (void)snprintf(peers->release, sizeof peers->release, "%s", options->release == NULL ? "" : options->release);
     (void)snprintf(peers->client_endpoint, sizeof peers->client_endpoint, "%s",
                    options->client_endpoint == NULL ? "" : options->client_endpoint);
@@ -505,6 +507,7 @@ void peers_send(struct peers *peers, uint64_t to, struct slice frame)
 void peers_set_position(struct peers *peers, struct log_position position)
 {
     peers->position = position;
+    peers->last_index = max_u64(peers->last_index, position.index);
 }
 
 void peers_set_health(struct peers *peers, const struct peer_health *health)

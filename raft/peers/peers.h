@@ -89,6 +89,7 @@ struct peers_options {
     struct log_position position; /* Position of this node's log at startup. */
     const char *release;          /* This program's version for display, or NULL. */
     const char *client_endpoint;  /* The "host:port" that is advertised to clients, or NULL. */
+    uint64_t last_index;          /* Index of the last entry of this node's log at startup. */
 };
 
 /* Checks that the certificate belongs to the node with this ID. Returns FAILED_PRECONDITION with a message that names

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/command/levels.h"
 #include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
@@ -60,6 +61,7 @@ void peers_link_hello(struct peer_link *link, const char *refusal)
                                .position = peers->position,
                                .login_port = peers->login_port,
                                .found = peers->found,
+                               .last_index = refusal[0] != '\0' ? peers->last_index : 0,
                                .health = peers->health,
                                .points = peers->points,
                                .level = level_newest(),
@@ -191,7 +193,8 @@ static bool is_refused_as_recreated(const struct peers *peers, const struct peer
 {
     char refusal[PEER_REFUSAL_MAX];
     (void)snprintf(refusal, sizeof refusal, "node %llu" PEER_REFUSAL_RECREATED, (unsigned long long)peers->node_id);
-    return slice_equal(hello->refusal, slice_str(refusal)) && hello->position.index > peers->found.index;
+    const uint64_t last_index = max_u64(hello->last_index, hello->position.index); /* 1.0.0-rc.3 has no last_index. */
+    return slice_equal(hello->refusal, slice_str(refusal)) && last_index > peers->found_last_index;
 }
 
 /* Closes an outgoing link whose Hello failed a check or contained a refusal, and reports refusals that require

@@ -55,6 +55,9 @@ struct peers {
     char cluster[CLUSTER_ID_SIZE];
     uint64_t instance, directory_id;
     struct log_position position, found;
+    /* The highest index that the log has had, and its last index at startup. Unlike the index of a position, they do
+     * not return to 0 in a new term. */
+    uint64_t last_index, found_last_index;
     struct peer_health health;
     struct slice points; /* The argument of peers_send_points while that function runs; otherwise empty. */
     char release[PEER_RELEASE_SIZE], client_endpoint[PEER_ENDPOINT_SIZE];

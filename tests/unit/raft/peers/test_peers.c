@@ -30,11 +30,16 @@ struct node {
     bool suspects;    /* If true, the node treats every peer's data directory as rolled back. */
     char members[24]; /* Membership that another node reported. */
     unsigned accused;
+    const char *refusal;  /* If set, the reason with which the node rejects every peer's data directory. */
+    unsigned recreations; /* Number of calls of on_recreated. */
 };
 
 static uv_loop_t loop;
 static char *dir;
 static struct node nodes[NODES + 1];
+/* The log with which the next node starts. */
+static struct log_position found_position;
+static uint64_t found_last_index;
 
 static void on_closed(void *arg)
 {
@@ -90,6 +95,8 @@ static lapse_result on_directory(void *arg, uint64_t id, const struct directory_
     (void)id;
     node->heard = claim->position;
     node->directory_checks++;
+    if (node->refusal != NULL)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", node->refusal);
     return node->suspects ? lapse_fail(error, LAPSE_DATA_LOSS, "it was put back") : lapse_ok();
 }
 
@@ -105,6 +112,13 @@ static void on_put_back(void *arg, uint64_t by)
     struct node *node = arg;
     (void)by;
     node->accused++;
+}
+
+static void on_recreated(void *arg, uint64_t by)
+{
+    struct node *node = arg;
+    (void)by;
+    node->recreations++;
 }
 
 static struct slice members_to_tell(void *arg, uint64_t *index)
@@ -128,12 +142,15 @@ static const struct peers_handler handler = {.on_frame = on_frame,
                                              .on_progress = on_progress,
                                              .members = members_to_tell,
                                              .on_members = on_members,
-                                             .on_put_back = on_put_back};
+                                             .on_put_back = on_put_back,
+                                             .on_recreated = on_recreated};
 
 static void start_as(struct node *node, uint64_t id, const char *certificate, const char *cluster, size_t queue_max)
 {
     struct lapse_error error = {0};
     struct peers_options options = {id, cluster, "127.0.0.1", reserve_port(), queue_max, 50, 7};
+    options.position = found_position;
+    options.last_index = found_last_index;
     struct tls_identity *identity = fixture_identity(dir, certificate);
     *node = (struct node){.id = id};
     expect(lapse_is_ok(peers_start(&loop, &options, identity, &handler, node, &node->peers, &error)), "%s",
@@ -269,6 +286,46 @@ Test(peers, a_rolled_back_node_is_notified)
     RUN_UNTIL(nodes[2].accused > 0);
     expect(!is_linked(1, 2) && !is_linked(2, 1));
     expect_eq(nodes[1].accused, 0);
+}
+
+static void start_with_log(uint64_t id, struct log_position position, uint64_t last_index)
+{
+    found_position = position;
+    found_last_index = last_index;
+    start_node(id, "lab-1");
+}
+
+/* Lets node 1 reject the data directory of node 2 as recreated, and returns whether node 2 accepts that refusal. */
+static bool accepts_refusal(void)
+{
+    nodes[1].refusal = "node 2" PEER_REFUSAL_RECREATED;
+    set_peer(&nodes[2], &nodes[1], 1);
+    set_peer(&nodes[1], &nodes[2], 2);
+    RUN_UNTIL(strstr(nodes[2].last_error.message, PEER_REFUSAL_RECREATED) != NULL);
+    return nodes[2].recreations > 0;
+}
+
+Test(peers, an_intact_node_stops_a_recreated_node_after_an_election_without_a_result)
+{
+    start_with_log(1, (struct log_position){1, 1}, 1);
+    peers_set_position(nodes[1].peers, (struct log_position){2, 20});
+    peers_set_position(nodes[1].peers, (struct log_position){3, 0});
+    start_with_log(2, (struct log_position){1, 1}, 1);
+    expect(accepts_refusal());
+}
+
+Test(peers, an_intact_node_that_starts_in_a_term_without_entries_stops_a_recreated_node)
+{
+    start_with_log(1, (struct log_position){3, 0}, 20);
+    start_with_log(2, (struct log_position){1, 1}, 1);
+    expect(accepts_refusal());
+}
+
+Test(peers, an_empty_node_does_not_stop_an_intact_node_that_starts_in_a_term_without_entries)
+{
+    start_with_log(1, (struct log_position){1, 1}, 1);
+    start_with_log(2, (struct log_position){3, 0}, 20);
+    expect_not(accepts_refusal());
 }
 
 Test(peers, frames_of_all_sizes_arrive_whole)
