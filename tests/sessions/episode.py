@@ -588,7 +588,7 @@ class Episode:
 
     def change(self, name, *arguments, ends):
         """Changes roles or a policy. Sometimes that affects so many users that an operator must confirm it."""
-        if self.chance(0.15):
+        if has_guests := self.chance(0.15):
             requester = self.users[ends[0].requester if ends else next(iter(self.users))]
             for guest in range(30):
                 fields = {
@@ -600,9 +600,16 @@ class Episode:
                 self.call(requester.credentials, "Request", request)
         # The command exits with 9 while any change awaits confirmation, so the episodes take turns.
         with self.site.change_lock:
-            output = self.run(name, *arguments, ends=ends, codes=[PARTIAL])[1]
-            if hold := re.search(r"lifecycle (?:show|confirm) '?([\w:/.-]+)", output):
-                self.run("lifecycle confirm", hold[1], "--reason", "intended", ends=ends)
+            change, output = self.run(name, *arguments, ends=ends, codes=[PARTIAL])
+            if not (hold := re.search(r"lifecycle (?:show|confirm) '?([\w:/.-]+)", output)):
+                return
+            ending, output = self.run(
+                "lifecycle confirm", hold[1], "--reason", "intended", ends=ends, codes=[NOT_FOUND]
+            )
+        # A hold closes when its last grant ends.
+        if "NOT_FOUND" in output:
+            if has_guests or any(self.model.is_certainly_active(each, ending, ignored=change) for each in ends):
+                self.failures.append(f"hold {hold[1]} has closed, although one of its grants was active")
 
     # --- The episode --------------------------------------------------------------------------------------------------
 

@@ -31,6 +31,7 @@ EPISODES_AT_ONCE = 8
 EPISODES_FOR_ALL_FIELDS = 40
 BARRIER_INTERVAL_S = 0.1
 EXPOSURES_INTERVAL_S = 0.5
+EXPOSURE_OF_RESTART = "the point stopped without verifying"
 RETRIED_CODES = grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED
 POLICY = """policy: barriers
 rules:
@@ -168,10 +169,21 @@ class SharedServices:
                 )
                 self.barriers.intervals.append((began, time.monotonic()))
             except grpc.RpcError as error:
-                if not self.excuses_command(began, time.monotonic()):
-                    self.fail(
-                        f"an unrelated revocation has failed, although all agents were healthy: {error.details()}"
-                    )
+                self.check_failed_revocation(error.details(), began, time.monotonic())
+
+    def check_failed_revocation(self, text, began, returned):
+        """Unlike a command, a call of the API does not wait for a restarting agent, so this function does."""
+        if self.excuses_command(began, returned):
+            return
+        barrier = re.search(r"lapse barrier (\d+)", text)
+        if barrier and EXPOSURE_OF_RESTART in text and self.is_disturbed(began, returned, "is_restart"):
+            eventually(
+                f"barrier {barrier[1]} is enforced",
+                lambda: not self.cluster.lapse("operator", "barrier", barrier[1], code=None).returncode,
+                0.2,
+            )
+        else:
+            self.fail(f"an unrelated revocation has failed, although all agents were healthy: {text}")
 
     def check_exposures(self):
         """A healthy enforcement point has no exposure, not even briefly."""

@@ -403,13 +403,14 @@ class Model:
             return None
         return f"G11: {point} has dropped a valid request" if self.must_admit(request, time) else None
 
-    def is_certainly_active(self, grant, ending):
-        """Returns whether nothing but this command can have ended the grant before the command returned."""
+    def is_certainly_active(self, grant, ending, ignored=None):
+        """Returns whether nothing but this command, or the command `ignored`, can have ended the grant before this
+        command returned."""
         related = grant.lineage() + (grant.task.lineage() if grant.task else [])
         return grant.active_by < ending.began and all(
             not each.max_uses
             and ending.returned < self.find_expiry(each)[0]
-            and all(other is ending for other in each.endings)
+            and all(other is ending or other is ignored for other in each.endings)
             for each in related
         )
 
