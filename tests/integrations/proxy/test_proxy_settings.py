@@ -172,6 +172,18 @@ class Settings(ProxyCase):
                     self.assertEqual(self.output_of(self.start_login("dev2", "-c work_mem=6MB")), "6MB")
                     self.assertEqual(self.admin.ask(remaining), "dynamic_library_path=$libdir")
 
+    def test_G5_a_default_switch_to_another_role_prevents_neither_a_rollback_nor_a_login(self):
+        self.admin.ask("create role reports; grant reports to orders_read")
+        self.addCleanup(self.admin.ask, "drop role reports")
+        grant, attacker = self.grant(), self.client()
+        attacker.ask(query("alter role current_user set role = 'reports'"))
+        attacker.ask(query("begin; prepare transaction 'later'"))
+        self.revoked(grant)
+        self.wait_enforced(grant)
+        self.assertEqual(self.admin.ask("select gid from pg_prepared_xacts"), "")
+        self.assertEqual(self.output_of(self.start_login("dev2")), "4MB")
+        self.assert_no_role_settings()
+
     def test_G11_a_setting_for_another_database_affects_no_login(self):
         self.grant()
         self.client().ask(
