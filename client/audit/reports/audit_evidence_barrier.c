@@ -157,6 +157,7 @@ void evidence_add_receipts(struct grant_evidence *evidence, const struct lapse_a
             continue;
         json_t *copy = json_deep_copy(receipt);
         json_object_set_new(copy, "record", revision_json(record->revision));
+        json_object_set_new(copy, "recorded_ms", json_integer(audit_number(event, "time_ms")));
         json_object_set_new(copy, "hash", audit_base64(record->hash));
         json_object_set_new(copy, "epoch", revision_json(record->epoch));
         json_array_append_new(evidence->receipts, copy);

@@ -547,7 +547,7 @@ static json_t *receipt_entry(const json_t *receipt)
     return json_pack("{s:o, s:o, s:I, s:s, s:s, s:s, s:o, s:s, s:s}", "revision",
                      revision_json((uint64_t)audit_number(receipt, "record")), "epoch",
                      revision_json((uint64_t)audit_number(receipt, "epoch")), "time_ms",
-                     (json_int_t)audit_number(receipt, "time_ms"), "type", "EVENT_RECEIPTS", "kind", "enforcement",
+                     (json_int_t)audit_number(receipt, "recorded_ms"), "type", "EVENT_RECEIPTS", "kind", "enforcement",
                      "actor", "", "title", audit_truncated_text(title), "detail", audit_text(receipt, "reason"), "hash",
                      audit_text(receipt, "hash"));
 }

@@ -68,6 +68,18 @@ Test(evidence, covers_a_grant_from_its_request_to_its_end)
     json_decref(document);
 }
 
+Test(evidence, the_timeline_shows_a_receipt_at_the_time_of_its_record)
+{
+    export_fixture_grant(&fixture, 1);
+    const uint64_t barrier = revoke_at_point(1, 5, 40, 0);
+    export_fixture_do(&fixture, fixture_receipt(barrier, 5, RECEIPT_ENFORCED, fixture.now_ms - 3));
+    json_t *document = document_from(1, 1);
+    const json_t *entry = json_array_get(audit_member(document, "timeline"), 4);
+    expect_str_eq(audit_text(entry, "title"), "edge-5: ENFORCED, after 37 ms");
+    expect_eq(audit_number(entry, "time_ms"), audit_number(document, "end.time_ms") + 40);
+    json_decref(document);
+}
+
 Test(evidence, reports_that_a_live_grant_has_not_ended)
 {
     export_fixture_grant(&fixture, 1);
