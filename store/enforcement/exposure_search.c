@@ -32,7 +32,8 @@ struct exposure_search {
     uint32_t limit;
     bool is_started;
 
-    /* A superset of the stored grants that the selection covers, if `has_candidates` is true. */
+    /* A superset of the stored grants that the selection covers, if `has_candidates` is true. It may omit a grant that
+     * is covered only through a removed extension, which the summary records. */
     bool has_candidates;
     struct candidate *candidates;
     uint32_t n_candidates, candidates_capacity, n_visits;
