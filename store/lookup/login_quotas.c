@@ -203,8 +203,8 @@ lapse_result login_quotas_check(const struct store *store, const struct login *l
                : lapse_ok();
 }
 
-/* Returns the count at which a quota is exhausted if only its owner adds logins. Each login raises the owner's count and
- * takes a free slot. A group's login also raises the count `of_issuer`, which is 0 for an issuer's own quota. */
+/* Returns the count at which a quota is exhausted if only its owner adds logins. Each login raises the owner's count
+ * and takes a free slot. A group's login also raises the count `of_issuer`, which is 0 for an issuer's own quota. */
 static uint32_t predict_limit(uint32_t used, uint32_t of_issuer, uint32_t n_free)
 {
     const uint32_t step = of_issuer == 0 ? 2 : 3;

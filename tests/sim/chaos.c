@@ -387,8 +387,8 @@ static void fall_behind(struct sim *sim)
     sim_after(sim, draw_length(sim), set_pressure, node, 0);
 }
 
-/* Returns whether a majority of the voters without `id` has stored an entry of the leader's term. lapsed removes a voter
- * only with such evidence (proto/api/viability.h). */
+/* Returns whether a majority of the voters without `id` has stored an entry of the leader's term. lapsed removes a
+ * voter only with such evidence (proto/api/viability.h). */
 static bool has_majority_without(struct replica *leader, uint64_t id)
 {
     const struct replica_member *members;

@@ -1,8 +1,8 @@
 /* The faults and the load that a run simulates. A profile gives ranges and weights, from which the seed draws.
  *
- * For some profiles, the seed also draws the profile itself: a subset of the faults, their rates, the cluster's size, its
- * timers and its capacities. A few faults together reach states that a mix of all of them rarely does (Groce et al.,
- * "Swarm Testing", ISSTA 2012). */
+ * For some profiles, the seed also draws the profile itself: a subset of the faults, their rates, the cluster's size,
+ * its timers and its capacities. A few faults together reach states that a mix of all of them rarely does (Groce et
+ * al., "Swarm Testing", ISSTA 2012). */
 #ifndef LAPSE_TESTS_SIM_PROFILE_H
 #define LAPSE_TESTS_SIM_PROFILE_H
 

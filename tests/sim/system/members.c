@@ -48,8 +48,8 @@ WRAP(bool, membership_record_rejection,
     return must_exit;
 }
 
-/* Keeps the seeds of new clients current, and restarts a point that cannot start with outdated seeds, as an operator must
- * (docs/concepts/failover.md#update-the-seeds). */
+/* Keeps the seeds of new clients current, and restarts a point that cannot start with outdated seeds, as an operator
+ * must (docs/concepts/failover.md#update-the-seeds). */
 static void update_seeds(void *unused)
 {
     int64_t updated_us = 0;
