@@ -338,6 +338,8 @@ void history_begin_epoch(uint64_t revision)
         world.grants[i]->is_from_old_epoch = true;
         world.grants[i]->ended_us = min_i64(world.grants[i]->ended_us, sim_now_us());
     }
+    for (uint32_t i = 0; i < world.n_sessions; i++)
+        world.sessions[i]->is_from_old_epoch = true;
 }
 
 void history_freeze(void)

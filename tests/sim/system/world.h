@@ -167,6 +167,7 @@ struct known_session {
     bool is_abandoned;                  /* The instance has released it without verifying its termination. */
     bool is_terminated;                 /* The guard has requested its termination. */
     bool is_deferred;                   /* The guard records it only after RECORD_AFTER_MS, or if it is terminated. */
+    bool is_from_old_epoch;             /* It has started before a restore. */
     int64_t started_us, released_us;    /* `released_us` is valid once `handle` is NULL. */
     uint64_t start_revision;            /* The revision of its first start in the audit log; 0 if there is none. */
     bool has_end_record;                /* Whether the audit log has the session's end. */
