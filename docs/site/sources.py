@@ -65,6 +65,7 @@ class Sources:
             *root.glob("*.md"),
             *root.glob("docs/**/*.md"),
             root / "tests/guarantees.md",
+            root / "tests/sim/coverage.md",
             *(root / name / "README.md" for name in self.directories),
             *root.glob("client/*/README.md"),  # The session packages, and the overview of the integrations.
             *root.glob("client/*/*/README.md"),
