@@ -41,6 +41,16 @@ static bool is_storing(const struct node_health *health, const struct diagnosis_
            (stored.index >= index || !member->is_voter);
 }
 
+static bool has_applied_log(const struct node_health *health, const struct diagnosis_member *member)
+{
+    if (member->is_behind)
+        return false;
+    /* A replay includes uncommitted entries, which a leader with a hung disk may be unable to commit. */
+    return (member->health.faults & PEER_FAULT_REPLAYING) == 0 ||
+           (replica_disk_works_at(health->context->replica, member->id) &&
+            member->health.log_index >= context_get_status(health->context).commit_index);
+}
+
 static bool is_report_outdated(const struct node_health *health, uint64_t id)
 {
     struct peer_last_hello hello;
@@ -68,7 +78,7 @@ static struct leader_view collect_evidence(const struct node_health *health, uin
         if (!report->is_known || !is_storing(health, member, index))
             continue;
         evidence->storing |= 1u << i;
-        evidence->current |= (uint32_t)(!member->is_behind && (report->faults & PEER_FAULT_REPLAYING) == 0) << i;
+        evidence->current |= (uint32_t)has_applied_log(health, member) << i;
         /* Only the other end of a link decides for these members: the leader, to which all storing members respond, and
          * a spare, whose configuration may be old. */
         if (member->id == diagnosis.self || !member->is_voter) {
