@@ -162,6 +162,11 @@ void audit_set_time(struct audit *audit, int64_t time_ms)
     atomic_store_explicit(&audit->time_ms, time_ms, memory_order_relaxed);
 }
 
+void audit_end_replay(struct audit *audit)
+{
+    atomic_store_explicit(&audit->is_replay_over, true, memory_order_relaxed);
+}
+
 void audit_set_peers(struct audit *audit, const uint64_t *ids, uint32_t n)
 {
     CHECK(n <= LIMIT_PEERS);

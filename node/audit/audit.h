@@ -103,6 +103,9 @@ bool audit_is_durable(struct audit *audit, uint64_t revision);
 bool audit_may_have_gap(struct audit *audit, uint64_t first, uint64_t last);
 /* Sets the cluster time for signed heads. */
 void audit_set_time(struct audit *audit, int64_t time_ms);
+/* Reports that the replay of the Raft log is over. The writer then lowers its CPU priority permanently. It must not do
+ * so earlier, because the node's start waits for it. */
+void audit_end_replay(struct audit *audit);
 /* Sets the other nodes, from which records may be fetched. */
 void audit_set_peers(struct audit *audit, const uint64_t *ids, uint32_t n);
 /* Sets the records that no member stores. Jobs that need lost records then fail with DATA_LOSS instead of UNAVAILABLE.

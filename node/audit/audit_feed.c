@@ -100,6 +100,8 @@ void audit_feed_housekeep(struct audit_feed *feed)
 {
     const uint64_t backed_up = clock_boot_us() < feed->backup_expiry_us ? feed->backed_up : 0;
     audit_set_keep_from(feed->audit, feed->context->config.audit_requires_backup ? backed_up + 1 : 0);
+    if (!context_get_status(feed->context).is_replaying)
+        audit_end_replay(feed->audit);
 }
 
 void audit_feed_set_backed_up(struct audit_feed *feed, uint64_t revision)

@@ -267,6 +267,7 @@ struct audit {
     _Atomic(uint64_t) durable, durable_wanted;
     _Atomic(uint64_t) whole, newest, head_revision;
     _Atomic(uint64_t) gaps_total, corrupt, disputes, rollbacks, iterations;
+    _Atomic(bool) is_replay_over;
     _Atomic(int64_t) time_ms;
     /* A revision in a segment that the reader or the scrub found damaged, or 0. */
     _Atomic(uint64_t) suspect;

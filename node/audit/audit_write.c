@@ -546,7 +546,7 @@ void *audit_write_main(void *arg)
     struct audit *audit = arg;
     struct audit_inbox_frame *frame = NULL;
     thread_set_name("audit-write");
-    thread_give_way();
+    bool has_low_priority = false;
     char path[AUDIT_DB_PATH_SIZE];
     struct stat file;
     reserve_path(audit, path);
@@ -554,6 +554,10 @@ void *audit_write_main(void *arg)
     while (wait_for_work(audit, &frame)) {
         int64_t now_us = clock_boot_us();
         atomic_fetch_add_explicit(&audit->iterations, 1, memory_order_relaxed);
+        if (!has_low_priority && atomic_load_explicit(&audit->is_replay_over, memory_order_relaxed)) {
+            thread_give_way();
+            has_low_priority = true;
+        }
         if (audit->writer.db == NULL && now_us >= audit->writer.retry_us) {
             audit_lend_reserve(audit);
             open_database(audit);
