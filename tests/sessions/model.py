@@ -12,8 +12,9 @@ import dataclasses
 import math
 
 NEVER = math.inf
-# An enforcement point uses an upper bound of cluster time, so it can act on a deadline this much earlier (G3).
-CLOCK_UNCERTAINTY_S = 0.5
+# An enforcement point can act on a deadline early, by the round trip of its last lease renewal (G3). The oracle
+# estimates that time from the slowest barrier within RENEWAL_AGE_S, and keeps the estimate within these limits.
+CLOCK_UNCERTAINTY_S, CLOCK_UNCERTAINTY_MAX_S, RENEWAL_AGE_S = 0.5, 2, 6
 # During a restart, checks and revocations wait this long, and sessions can expire this much earlier
 # (docs/operations/upgrade.md#restart-an-agent).
 RESTART_PAUSE_S = 3
@@ -169,6 +170,11 @@ class Barriers:
                 return done
         return NEVER
 
+    def estimate_clock_uncertainty(self, time):
+        first, end = (bisect.bisect(self.intervals, (each,)) for each in (time - RENEWAL_AGE_S, time))
+        slowest = max((done - began for began, done in self.intervals[first:end]), default=0)
+        return min(max(slowest, CLOCK_UNCERTAINTY_S), CLOCK_UNCERTAINTY_MAX_S)
+
 
 class Model:
     """The history of one episode."""
@@ -219,12 +225,12 @@ class Model:
             if each.active_from < last and each.deadline_by > first
         ]
 
-    @staticmethod
-    def find_expiry(grant):
+    def find_expiry(self, grant):
         """Returns the interval in which the grant has expired or was dropped."""
         drops = [ending for ending in grant.endings if ending.is_drop]
+        earliest = grant.deadline_from - self.barriers.estimate_clock_uncertainty(grant.deadline_from)
         return (
-            min([grant.deadline_from - CLOCK_UNCERTAINTY_S, *(each.began for each in drops)]),
+            min([earliest, *(each.began for each in drops)]),
             min([grant.deadline_by, *(each.done for each in drops)]),
         )
 
