@@ -137,10 +137,10 @@ class SharedServices:
         eventually(f"{person.name} has logged in", attempt)
 
     def excuses_command(self, began, returned):
-        """Returns whether a command may fail in this interval. It waits for a restarting agent for a limited time."""
-        has_waited = returned - began >= RESTART_PAUSE_S
-        return self.is_disturbed(began, returned, "is_outage") or (
-            has_waited and self.is_disturbed(began, returned, "is_restart")
+        """Returns whether a command may fail in this interval. It waits only for the first seconds of a restart."""
+        restarts = (each for point in self.points for each in point.disturbances if each.is_restart)
+        return self.is_disturbed(began, returned, "is_outage") or any(
+            each.ended > began and min(each.ended, returned) - each.began >= RESTART_PAUSE_S for each in restarts
         )
 
     def is_disturbed(self, start, end, attribute):
