@@ -2,13 +2,14 @@
 
 import contextlib
 import pathlib
+import re
 import signal
 import socket
 import sys
 import time
 import types
 
-from tests.sessions.model import Disturbance
+from tests.sessions.model import RESTART_PAUSE_S, Disturbance
 from tests.support import reverse_proxies
 from tests.support.agent import Agent
 from tests.support.harness import BUILD, eventually, free_ports
@@ -90,10 +91,14 @@ class Point:
         self.agent.send(signal.SIGHUP)
 
     def restart(self, _):
+        """A restart that takes too long closes the sessions, and thus becomes an outage."""
         with open(self.agent.log_path) as log:
             log.seek(0, 2)
             self.agent.send(signal.SIGUSR2)
-            eventually(f"{self.name} has restarted", lambda: any("kept_sessions=" in line for line in log))
+            line = eventually(f"{self.name} has restarted", lambda: next((x for x in log if "pause_ms=" in x), None))
+        if "kept_sessions=" not in line:
+            assert int(re.search(r"pause_ms=(\d+)", line)[1]) >= RESTART_PAUSE_S * 1000, line
+            self.disturbances[-1].is_outage = self.disturbances[-1].closes_sessions = True
 
     def freeze(self, random):
         """Freezes the agent for less than its remaining lease, and less than HAProxy's health check allows."""
