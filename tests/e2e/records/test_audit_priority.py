@@ -1,5 +1,6 @@
 """Tests the CPU priority of the audit writer, for which the replay of the Raft log waits."""
 
+import contextlib
 import os
 import pathlib
 
@@ -8,8 +9,11 @@ from tests.support.harness import Cluster, eventually
 
 def find_writer(node):
     """Returns the thread ID of the node's audit writer, or None."""
-    threads = pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
-    return next((int(each.name) for each in threads if (each / "comm").read_text() == "audit-write\n"), None)
+    for thread in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # Another thread may just have exited.
+            if (thread / "comm").read_text() == "audit-write\n":
+                return int(thread.name)
+    return None
 
 
 def has_low_priority(node):
