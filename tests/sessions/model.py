@@ -395,12 +395,20 @@ class Model:
             for grant in grants
         )
 
+    def is_terminated_before_response(self, request):
+        """Returns whether the denial may report the termination of the request's own session (agent-protocol.md)."""
+        return request.denial == "NO_CONNECTION" and any(
+            self.may_end_between(grant, request, request.sent, request.denied)
+            and self.find_cause_under(grant, request, request.denied, set())
+            for grant in self.find_grants(request)
+        )
+
     # --- The verdict --------------------------------------------------------------------------------------------------
 
     def check_unadmitted(self, request):
         point, time = request.point.name, request.interrupted
         if request.denied < NEVER:
-            is_wrong = self.must_admit(request, request.denied)
+            is_wrong = self.must_admit(request, request.denied) and not self.is_terminated_before_response(request)
             return f"G11: {point} has denied a valid request with {request.denial}" if is_wrong else None
         # A proxy may close a connection after any response, so only the first request of a connection counts.
         if request.connection.requests[0] is not request or time >= request.connection.left_at:

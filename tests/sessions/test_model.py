@@ -112,6 +112,17 @@ def test_only_an_outage_excuses_the_denial_of_a_valid_request(history):
     assert not history.find_violations()
 
 
+@pytest.mark.parametrize(
+    "sent, denial, is_wrong",
+    [(10.5, "NO_CONNECTION", False), (10.5, "REVOKED", True), (5, "NO_CONNECTION", True), (20, "NO_CONNECTION", True)],
+)
+def test_a_revocation_during_a_check_excuses_only_the_termination_of_its_session(history, sent, denial, is_wrong):
+    history.add_grant(deadline=70)
+    history.grant.endings.append(Ending(name="revoke", began=10, returned=11, done=11, target=history.grant))
+    history.add_request(sent=sent, denied=sent + 0.1, denial=denial)
+    assert ("has denied a valid request" in history.find_violations()) == is_wrong
+
+
 @pytest.mark.parametrize("max_uses", [1, 2, 3])
 def test_the_last_use_of_a_grant_must_be_admitted(history, max_uses):
     history.grant.max_uses = max_uses
