@@ -290,7 +290,9 @@ class ReportTest(unittest.TestCase):
 
     def test_a_new_result_replaces_the_figures_of_the_readme(self):
         def change(_, rows):
-            rows["idle", "none"]["enforced"]["p50"] = 7.7
+            rows["idle", "none"]["enforced"] |= {"p50": 7.7, "max": 33}
+            rows["idle", "follower-partitioned"]["enforced"]["max"] = 2200
+            rows["idle", "follower-partitioned"]["disk_pause"] = 2000
             rows["idle", "leader-killed"]["enforced"] |= {"p50": 8.8, "p99": 44, "max": 1100}
             rows["idle", "follower-killed"]["result"] = "fail"
             row = rows["production", "leader-killed"]
@@ -300,10 +302,10 @@ class ReportTest(unittest.TestCase):
 
         self.assertEqual(self.publish(change).returncode, 0)
         self.assertRegex(
-            (self.dir / "README.md").read_text(),
-            r"(?s)On loopback, a revocation is enforced in 7\.7 ms\*\* \(median\) through `lapse agent`.*"
-            + re.escape("| Leader killed | 8.8 | 44 | 1,100 |")
-            + ".*Lapse missed a target",
+            " ".join((self.dir / "README.md").read_text().split()),
+            "the slowest revocation was enforced in 2,200 ms, against 33 ms without a fault.*"
+            + re.escape("| No fault | 7.7 | 33 | | Leader killed | 8.8 | 1,100 |")
+            + '.*The row "Follower partitioned" includes a disk pause of 2,000 ms.*Lapse missed a target',
         )
         page = (self.dir / "docs/reference/performance.md").read_text()
         self.assertIn("| Leader killed | 8.8 / 44 / 1,100 | 102 / 150 / 1,300 |", page.partition("\n## ")[0])
