@@ -306,8 +306,10 @@ class Model:
         return [each for each in self.requests if each.sent < time]
 
     def has_last_use(self, request, grant):
+        """Returns whether the request's enforcement point must have claimed the grant's last use for this request."""
         earlier = [each for each in self.requests if each.grant_id == grant.id and each.admitted < request.sent]
-        return request.grant_id == grant.id and len(earlier) == grant.max_uses - 1
+        may_be_reserved = request.point.use_batch_size > 1 and any(each.point is request.point for each in earlier)
+        return request.grant_id == grant.id and len(earlier) == grant.max_uses - 1 and not may_be_reserved
 
     def find_revocation(self, grant, request, time):
         """Returns what may have ended the request's access under this grant, other than its expiry, or None."""

@@ -99,6 +99,15 @@ def test_a_grant_admits_no_more_requests_than_it_has_uses(history):
     assert "has admitted 2 requests" in history.find_violations()
 
 
+@pytest.mark.parametrize("use_batch_size, is_wrong", [(1, True), (2, False)])
+def test_only_a_reserved_use_may_be_terminated_although_it_is_consumed_last(history, use_batch_size, is_wrong):
+    history.point.use_batch_size = use_batch_size
+    history.grant.max_uses, history.grant.exhausted_from, history.grant.exhausted_by = 2, 6, 11
+    history.add_stream(10)
+    history.add_request(10, sent=6, admitted=6, grant_id="g0", interrupted=10)
+    assert ("without a cause" in history.find_violations()) == is_wrong
+
+
 def test_a_request_needs_a_grant_that_allows_it(history):
     history.add_stream(50, action="write")
     assert "a request that no grant allows" in history.find_violations()

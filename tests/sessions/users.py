@@ -6,6 +6,7 @@ import shutil
 import ssl
 import threading
 
+import grpc
 from cryptography.hazmat.primitives import serialization
 
 from tests.sessions.model import Certificate
@@ -63,4 +64,10 @@ class User:
         self.certificates.append(self.certificate)
 
     def close(self):
+        """Also removes the user's role, because a long run has more users than a cluster has role assignments."""
+        try:
+            self.set_roles()
+        except grpc.RpcError as error:
+            if error.code() != grpc.StatusCode.NOT_FOUND:  # A step may have removed the role.
+                raise
         self.site.close_channels(self.credentials)
