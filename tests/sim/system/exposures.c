@@ -367,7 +367,7 @@ static bool is_exposed(const struct known_exposure *known, const struct access *
 }
 
 /* Returns whether all access that the exposure describes has ended. If `part` is not NULL, only the access that this
- * command covers counts. */
+ * command covers counts, except for the exposure of a session, which cannot be divided. */
 static bool has_ended(const struct known_exposure *known, const struct command_run *part)
 {
     /* A point that has not noticed a restore yet still admits users. */
@@ -377,7 +377,7 @@ static bool has_ended(const struct known_exposure *known, const struct command_r
     for (uint32_t i = 0; i < world.n_accesses; i++) {
         const struct access *access = world.accesses[i];
         if (access->closed_us > sim_now_us() && is_exposed(known, access) &&
-            (part == NULL || command_covers_access(part, access)))
+            (part == NULL || known->session != NULL || command_covers_access(part, access)))
             return false;
     }
     return true;
