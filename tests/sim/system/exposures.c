@@ -289,8 +289,10 @@ static bool ends_use_in_window(const struct command_run *command, const struct e
 
 static bool is_related(const struct command_run *command, const struct known_exposure *known)
 {
+    /* A window can match any command whose grants the store has removed (docs/design/exposures.md#windows). */
     if (known->opened.after_revision != 0)
-        return ends_use_in_window(command, &known->opened);
+        return ends_use_in_window(command, &known->opened) ||
+               (small_store_may_have_trimmed(command->began_us) && !is_out_of_scope(command, known->opened.scope));
     if (known->opened.widened || (command->coverage == COVERS_RESOURCE && lists_load_grant(&known->opened)))
         return !is_out_of_scope(command, known->opened.scope);
     if (known->session != NULL && (command->coverage == COVERS_LOGIN || command->coverage == COVERS_RESOURCE))

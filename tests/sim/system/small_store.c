@@ -42,31 +42,32 @@ WRAP(struct store *, store_new, (const struct store_options *given))
     return __real_store_new(feature_is_enabled(WITH_SMALL_STORE) ? &limits : given);
 }
 
-static uint32_t count_ended_grants(void)
+static uint32_t count_ended_grants(int64_t since_us)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < world.n_grants; i++)
-        n += world.grants[i]->ended_us != FOREVER;
+        n += world.grants[i]->ended_us != FOREVER && world.grants[i]->ended_us >= since_us;
     return n;
 }
 
 bool small_store_is_full(void)
 {
-    return limits.live_grants_max != 0 && world.n_grants - count_ended_grants() >= limits.live_grants_max;
+    return limits.live_grants_max != 0 && world.n_grants - count_ended_grants(0) >= limits.live_grants_max;
 }
 
-/* The store assumes from half of a capacity that it may have trimmed (store_may_have_trimmed). */
-static bool may_have_trimmed(void)
+/* The store assumes from half of a capacity that it may have trimmed (store_may_have_trimmed_after). */
+bool small_store_may_have_trimmed(int64_t since_us)
 {
-    const uint32_t n = 2 * count_ended_grants() + 1;
+    const uint32_t n = 2 * count_ended_grants(since_us) + 1;
     return (limits.ended_grants_max != 0 && n >= limits.ended_grants_max) ||
            (limits.ended_bytes_max != 0 && n * GRANT_BYTES_MAX >= limits.ended_bytes_max);
 }
 
 bool small_store_may_have_removed(int64_t ended_us)
 {
-    return may_have_trimmed() || (limits.ended_retention_ms != 0 &&
-                                  (sim_now_us() - ended_us) * 102 / 100 >= limits.ended_retention_ms * MILLISECOND);
+    return small_store_may_have_trimmed(0) ||
+           (limits.ended_retention_ms != 0 &&
+            (sim_now_us() - ended_us) * 102 / 100 >= limits.ended_retention_ms * MILLISECOND);
 }
 
 /* The store assumes a loss after half of its retention (store/enforcement/exposure_evidence.c). */

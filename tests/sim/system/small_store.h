@@ -13,6 +13,8 @@ uint32_t small_store_get_ended_grants_max(void);
 bool small_store_is_full(void);
 /* Returns whether the store must assume that the drawn limits have removed some ended grant. */
 bool small_store_may_lack_grants(void);
+/* Returns whether the store may assume that a capacity has removed a grant that ended since this true time. */
+bool small_store_may_have_trimmed(int64_t since_us);
 /* Returns whether the drawn limits may have removed a grant or a barrier that ended at the true time `ended_us`. */
 bool small_store_may_have_removed(int64_t ended_us);
 /* Returns whether the drawn limits may have evicted the request key of the command at `revision` before
