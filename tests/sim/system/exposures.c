@@ -62,6 +62,12 @@ bool exposures_may_have_removed(int64_t ended_us)
     return ageing_may_have_passed(LIMIT_ENDED_RETENTION_MS, ended_us) || small_store_may_have_removed(ended_us);
 }
 
+bool exposures_may_lack_grant(const struct known_grant *grant)
+{
+    return grant->ended_us != FOREVER && (exposures_may_have_removed(grant->ended_us) ||
+                                          small_store_may_have_removed(grant->ended_us - grant->commit_delay_us));
+}
+
 /* Returns whether the cluster may be unable to list the grants in a scope, because of a limit or a restore, or
  * because it may have removed some of them. */
 static bool may_widen(struct slice scope)
@@ -175,17 +181,12 @@ static bool is_series_verified(const struct command_run *command, const struct k
     return false;
 }
 
-static bool may_be_removed(const struct known_grant *grant)
-{
-    return grant->ended_us != FOREVER && exposures_may_have_removed(grant->ended_us);
-}
-
 /* Returns whether the store must assume that it has removed an extension in this series. `grant` may be NULL. */
 static bool may_lack_extension(const struct known_grant *grant)
 {
     for (uint32_t i = 0; i < world.n_grants && grant != NULL; i++) {
         const struct known_grant *other = world.grants[i];
-        if (other->original == grant->original && may_be_removed(other) &&
+        if (other->original == grant->original && exposures_may_lack_grant(other) &&
             (other != other->original || feature_is_enabled(WITH_LEVEL_CHANGES)))
             return true;
     }
@@ -198,7 +199,7 @@ static bool may_select_removed_relative(const struct command_run *command, const
 {
     const bool selects_unknown = command->coverage == COVERS_TICKET || command->coverage == COVERS_REVOKED ||
                                  command->coverage == COVERS_ONE_GRANT;
-    if (grant->task != NULL && may_be_removed(grant->task))
+    if (grant->task != NULL && exposures_may_lack_grant(grant->task))
         return selects_unknown || command->coverage == COVERS_SUBJECT;
     return selects_unknown && (may_lack_extension(grant) || may_lack_extension(grant->task));
 }
@@ -279,7 +280,7 @@ static bool ends_use_in_window(const struct command_run *command, const struct e
         const bool is_after = exposure->until_ms != 0 && grant->original->activated_ms > exposure->until_ms;
         if (!is_before && !is_after)
             return true;
-        if (may_be_removed(grant)) {
+        if (exposures_may_lack_grant(grant)) {
             has_removed_before |= is_before;
             has_removed_after |= is_after;
         }

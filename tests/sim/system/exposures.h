@@ -25,5 +25,7 @@ void exposures_check_cleared(struct lapse_client *operator, int64_t timeout_us);
 void exposures_run_attestations(void *unused);
 /* Returns whether the store may have removed a grant or a barrier that ended at the true time `ended_us`. */
 bool exposures_may_have_removed(int64_t ended_us);
+/* Returns whether the grant has ended, and the store may have removed it. */
+bool exposures_may_lack_grant(const struct known_grant *grant);
 
 #endif

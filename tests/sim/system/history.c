@@ -172,6 +172,7 @@ static void update_grant(const struct store_event *event)
         known->ended_revision = event->revision;
         known->ended_us = sim_now_us();
         known->ended_ms = event->time_ms;
+        known->commit_delay_us = (history.events[event->revision].applied_ms - event->time_ms) * MILLISECOND;
         known->barrier = event->barrier_id;
         oracle_check_decisions(known);
     }

@@ -74,6 +74,7 @@ struct known_grant {
     uint64_t requested_revision, ended_revision;
     uint64_t barrier;               /* ID of the barrier that was opened when the grant ended; 0 if there is none. */
     int64_t requested_us, ended_us; /* `ended_us` is FOREVER while it is live. */
+    int64_t commit_delay_us;        /* Its retention counts from its end's entry, this long before `ended_us`. */
     bool was_checked;               /* A POINT_CHECKER, which cannot terminate sessions, has permitted the grant. */
     bool is_reserved;       /* A command is in progress for this grant, so no other command may lock its resource. */
     bool is_from_old_epoch; /* The cluster was restored after this grant was requested. */
