@@ -27,10 +27,15 @@ static uint32_t get_members(const struct cluster_node *node, bool needs_voters)
 uint32_t members_get_voters(void)
 {
     static uint32_t voters;
+    static uint64_t term;
     if (!feature_is_enabled(WITH_MEMBER_CHANGES))
         return (1u << cluster.n_nodes) - 1;
     const struct cluster_node *leader = cluster_find_leader();
-    voters = leader != NULL ? get_members(leader, true) : voters;
+    /* A deposed leader with a hung disk keeps its state and its outdated configuration. */
+    if (leader != NULL && cluster_get_status(leader).term >= term) {
+        term = cluster_get_status(leader).term;
+        voters = get_members(leader, true);
+    }
     return voters;
 }
 
