@@ -38,6 +38,7 @@ struct node_clock {
     bool wall_is_set;                /* The kernel reports that the wall clock is synchronized. */
     int64_t boot_offset_us;          /* See clock_read_boot_offset. */
     _Atomic(int64_t) time_offset_ms; /* Offset from the boot clock to cluster time, or CLOCK_NONE if unknown. */
+    _Atomic(int64_t) reached_ms;     /* See node_clock_publish_reached. */
 };
 
 /* Returns false if the file is invalid or belongs to another boot. */
@@ -127,6 +128,16 @@ int64_t node_clock_time_ms(const struct node_clock *clock)
 {
     int64_t offset_ms = atomic_load_explicit(&clock->time_offset_ms, memory_order_relaxed);
     return offset_ms == CLOCK_NONE ? 0 : clock_boot_ms() + offset_ms;
+}
+
+void node_clock_publish_reached(struct node_clock *clock, int64_t time_ms)
+{
+    atomic_store_explicit(&clock->reached_ms, time_ms, memory_order_release);
+}
+
+int64_t node_clock_reached_ms(const struct node_clock *clock)
+{
+    return atomic_load_explicit(&clock->reached_ms, memory_order_acquire);
 }
 
 void node_clock_read(const struct node_clock *clock, struct replica_time *now)

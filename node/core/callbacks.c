@@ -98,6 +98,7 @@ static void on_event(void *arg, const struct store_event *event)
         epoch, event->encoded, slice_of(event->head->hash, sizeof event->head->hash), &core->encoded_event)));
     struct ring_event *published = ring_event_new(event, blob_new(buf_slice(&core->encoded_event)));
     published->applied_us = clock_boot_us();
+    node_clock_publish_reached(core->context.clock, event->time_ms);
     ring_append(core->context.ring, published);
     audit_feed_on_event(core->audit, event, published->payload);
     if (published->is_paced)
@@ -123,6 +124,7 @@ static void on_store_replaced(void *arg)
     struct core *core = arg;
     node_health_on_store_replaced(core->health);
     const struct store *store = context_store(&core->context);
+    node_clock_publish_reached(core->context.clock, store_time_ms(store));
     ring_reset(core->context.ring, store_epoch(store), store_revision(store), store_chain_head(store));
     core_publish_domains(core, store);
     core_publish_scim_clients(core);

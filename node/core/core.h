@@ -46,6 +46,9 @@ struct ring *core_ring(struct core *core);
  * is no leader. Returns 0 until this process has obtained cluster time, at the latest when a quorum confirms its first
  * read. Any thread. */
 int64_t core_time_ms(const struct core *core);
+/* Returns a lower bound of cluster time that is not before any event that the caller has found in the ring. Any
+ * thread. */
+int64_t core_reached_time_ms(const struct core *core);
 /* Returns the clock_boot_ms() at which another node's process was last found to have exited, or 0 if none was. Any
  * thread. */
 int64_t core_peer_absent_since_ms(const struct core *core);

@@ -47,6 +47,11 @@ int64_t core_time_ms(const struct core *core)
     return context_time_ms(&core->context);
 }
 
+int64_t core_reached_time_ms(const struct core *core)
+{
+    return node_clock_reached_ms(core->context.clock);
+}
+
 const struct readiness *core_readiness(const struct core *core)
 {
     return &core->readiness;

@@ -115,6 +115,16 @@ class Delivery(Case):
         metrics = [self.standby_node.metric(name) for name in ("lapse_second_streams", "lapse_point_streams")]
         self.assertEqual(metrics, [1, 0])
 
+    def test_G5_the_notice_of_a_barrier_without_an_event_has_the_time_of_its_command(self):
+        stream = self.open_stream()
+        other = self.cluster.request_active(resource="db/other")
+        selector = {"resource": self.resource}
+        response = self.cluster.grants("operator", "BulkRevoke", filter=selector, reason="test", wait="COMMITTED")
+        notice = next(each for each in stream.call if each.progress.revision >= response.revision)
+        self.assertGreaterEqual(notice.reached_time_ms, response.time_ms)
+        now_ms = self.cluster.grants("operator", "Get", grant_id=other.id, node=self.cluster.leader()).time_ms
+        self.assertLessEqual(notice.reached_time_ms, now_ms)
+
     def test_G7_it_starts_after_its_position_and_uses_the_complete_filter_of_the_registration(self):
         position, session = self.point.position, os.urandom(16)
         self.cluster.request_active(resource="db/other")

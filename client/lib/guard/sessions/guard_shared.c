@@ -14,7 +14,8 @@ void guard_set_message(struct lapse_guard *guard, const char *message)
 
 struct session_time guard_current_time(const struct guard_current *current, int64_t now_us)
 {
-    struct guard_state clock = {.time_us = current->clock.time_us, .time_at_us = current->clock.at_us};
+    struct guard_state clock = {
+        .time_us = current->clock.time_us, .time_at_us = current->clock.at_us, .reached_ms = current->clock.reached_ms};
     return (struct session_time){now_us, clock.time_us == 0 ? 0 : guard_state_time_ms(&clock, now_us)};
 }
 

@@ -102,8 +102,15 @@ static void handle_session_ending(struct lapse_guard *guard, const struct lapse_
     guard_mutex_unlock(guard);
 }
 
-static void store_hash(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
+/* Records the hash and the time of a message whose revision was accepted. A command emits no event for a grant whose
+ * deadline has passed, and that grant's expiry may follow the command's barrier. The guard must therefore know the
+ * command's time before it confirms the revision (E2). */
+static void record_position(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
 {
+    guard_state_reach(&guard->writer->state, message->has_event ? message->event.time_ms : message->reached_time_ms);
+    guard_mutex_lock(guard);
+    guard->shared->current.clock.reached_ms = guard->writer->state.reached_ms;
+    guard_mutex_unlock(guard);
     if (message->hash.len == sizeof guard->writer->state.known.hash)
         guard_state_hash(&guard->writer->state, message->epoch, revision, message->hash.data);
 }
@@ -183,7 +190,7 @@ void guard_advance(struct lapse_guard *guard, const struct guard_message *messag
 {
     CHECK((message->has_event ? guard_state_event : guard_state_progress)(&guard->writer->state, message->epoch,
                                                                           revision));
-    store_hash(guard, message, revision);
+    record_position(guard, message, revision);
     if (message->has_event)
         apply_event(guard, guard->writer->current->cache, guard->writer->locks, &message->event);
 }
@@ -203,7 +210,7 @@ static void handle_revision(struct lapse_guard *guard, const struct guard_messag
     if (order == GUARD_ORDER_NEW)
         guard_advance(guard, message, revision);
     else
-        store_hash(guard, message, revision);
+        record_position(guard, message, revision);
 }
 
 static void handle_event(struct lapse_guard *guard, const struct guard_message *message)
@@ -298,7 +305,7 @@ static void handle_snapshot_end(struct lapse_guard *guard, const struct guard_me
         return;
     }
     guard->loop->stream.delivered = message->snapshot_end.revision;
-    store_hash(guard, message, message->snapshot_end.revision);
+    record_position(guard, message, message->snapshot_end.revision);
     guard_swap_cache(guard, before + 1);
     guard_set_message(guard, "");
     guard_failover_on_snapshot_end(guard);

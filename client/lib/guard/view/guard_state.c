@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/drift.h"
+#include "base/minmax.h"
 
 void guard_state_init(struct guard_state *state)
 {
@@ -84,6 +85,11 @@ void guard_state_pong(struct guard_state *state, uint64_t sequence, uint32_t ttl
         if (state->pings[slot].sent_us > state->last_contact_us)
             state->last_contact_us = state->pings[slot].sent_us;
     }
+}
+
+void guard_state_reach(struct guard_state *state, int64_t time_ms)
+{
+    state->reached_ms = max_i64(state->reached_ms, min_i64(time_ms, INT64_MAX / 1000)); /* The range of a pong. */
 }
 
 /* --- Revisions ---------------------------------------------------------------------------------------------------- */
@@ -202,7 +208,7 @@ int64_t guard_state_time_ms(const struct guard_state *state, int64_t now_us)
     if (state->time_us == 0)
         return INT64_MAX;
     int64_t passed_us = now_us > state->time_at_us ? now_us - state->time_at_us : 0;
-    return (state->time_us + drift_most_us(passed_us) + 999) / 1000;
+    return max_i64((state->time_us + drift_most_us(passed_us) + 999) / 1000, state->reached_ms);
 }
 
 int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us)

@@ -16,7 +16,8 @@
  * - The cache belongs to one registration. If the instance was or may have been registered again, the guard discards
  *   the cache and registers as a new instance.
  * - A later epoch is accepted only if it is signed (docs/design/recovery.md#rollback-detection).
- * - Cluster time is an upper bound derived from pongs. It advances faster than the local clock by the maximum drift. */
+ * - Cluster time is an upper bound derived from pongs. It advances faster than the local clock by the maximum drift.
+ *   It is never before a time that the cluster is known to have reached, because cluster time can jump forward. */
 #ifndef LAPSE_CLIENT_LIB_GUARD_VIEW_GUARD_STATE_H
 #define LAPSE_CLIENT_LIB_GUARD_VIEW_GUARD_STATE_H
 
@@ -57,6 +58,7 @@ struct guard_state {
     int64_t valid_until_us;      /* Expiry of the lease (exclusive); 0 if there is no lease. */
     int64_t last_contact_us;     /* Send time of the latest ping that renewed the lease; 0 if there was none. */
     int64_t time_us, time_at_us; /* At `time_at_us`, cluster time was at most `time_us`; 0 if unknown. */
+    int64_t reached_ms;          /* Cluster time is at least this; 0 if unknown. */
     uint64_t next_ping;
     struct {
         uint64_t sequence; /* The ping's sequence number; 0 if its pong has arrived or the stream was lost. */
@@ -89,6 +91,8 @@ uint64_t guard_state_ping(struct guard_state *state, int64_t now_us);
 void guard_state_restore_ping(struct guard_state *state, uint64_t sequence, int64_t sent_us);
 /* Applies a pong with its `ttl_ms` and `time_us`. Unknown and duplicate sequence numbers are ignored. */
 void guard_state_pong(struct guard_state *state, uint64_t sequence, uint32_t ttl_ms, int64_t time_us);
+/* Records that cluster time has reached `time_ms`. An earlier time than the recorded one is ignored. */
+void guard_state_reach(struct guard_state *state, int64_t time_ms);
 
 enum guard_order {
     GUARD_ORDER_NEW,      /* The message advances the cache. */

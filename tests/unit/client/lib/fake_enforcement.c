@@ -183,6 +183,7 @@ static void send_snapshot(struct fake_edge *edge, struct grpc_call *call)
     send_snapshot_locks(edge, call);
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     CHECK(lapse_is_ok(proto_encode_watch_snapshot_end(&position, &bytes)));
+    CHECK(lapse_is_ok(PROTO_ENCODE(&bytes, subscribe_response, .reached_time_ms = edge->reached_ms)));
     send_buf(call, &bytes);
 }
 
@@ -828,6 +829,7 @@ void fake_edge_progress(struct fake_edge *edge, uint64_t revision)
     memset(hash, (int)(revision & 0xff), sizeof hash);
     struct response_position position = {edge->epoch, revision, 1, slice_of(hash, sizeof hash)};
     CHECK(lapse_is_ok(proto_encode_watch_progress(&position, &bytes)));
+    CHECK(lapse_is_ok(PROTO_ENCODE(&bytes, subscribe_response, .reached_time_ms = edge->reached_ms)));
     edge->telling = revision;
     errand_all(edge, ERRAND_BYTES, LAPSE_OK, buf_slice(&bytes));
     edge->telling = 0;
@@ -912,7 +914,8 @@ uint64_t fake_edge_notify(struct fake_edge *edge, uint32_t type)
     pthread_mutex_lock(&edge->lock);
     const uint64_t revision = edge->telling = ++edge->revision;
     CHECK(lapse_is_ok(encode_watch_event(
-        edge->epoch, &(struct event_message){.revision = revision, .time_ms = 1, .type = type}, &bytes)));
+        edge->epoch, &(struct event_message){.revision = revision, .time_ms = edge->reached_ms, .type = type},
+        &bytes)));
     errand_all(edge, ERRAND_BYTES, LAPSE_OK, buf_slice(&bytes));
     edge->telling = 0;
     pthread_mutex_unlock(&edge->lock);

@@ -116,6 +116,7 @@ struct fake_edge {
     uint32_t reconnect_window_ms; /* Sent in each pong: the period over which points spread their reconnects. */
     uint32_t standby_window_ms;   /* Sent in each pong: if it is not 0, points keep a standby connection. */
     uint64_t pong_mark;           /* Revision that the next pong reports as the stream's position. */
+    int64_t reached_ms;           /* Sent by fake_edge_progress and _notify, and at the end of a snapshot. */
     uint32_t lease_ms;            /* Lease granted at registration; 0 grants the requested lease. */
     bool offers_second_stream;    /* Sent in each pong. */
     /* fake_edge_progress, _event, _raw and _end send on the second stream instead of the first streams. */

@@ -90,6 +90,12 @@ int64_t core_time_ms(const struct core *core)
     return 1000000 + f.now_ms;
 }
 
+int64_t core_reached_time_ms(const struct core *core)
+{
+    (void)core;
+    return 1000000 + f.now_ms;
+}
+
 void core_count_history_mismatch(struct core *core)
 {
     (void)core;

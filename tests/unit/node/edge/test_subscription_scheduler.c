@@ -104,6 +104,12 @@ int64_t core_time_ms(const struct core *core)
     return 1000000;
 }
 
+int64_t core_reached_time_ms(const struct core *core)
+{
+    (void)core;
+    return 1000000;
+}
+
 static uint64_t newest_revision(void)
 {
     uint64_t epoch = 0, oldest = 0, revision = 0;

@@ -110,6 +110,41 @@ Test(guard_sessions, sessions_end_at_the_deadline_without_a_network)
     fake_edge_free(f.edge);
 }
 
+enum revision_source { SOURCE_EVENT, SOURCE_PROGRESS, SOURCE_SNAPSHOT, SOURCE_COUNT };
+
+/* The pongs keep the time from before the jump, as those of a node that has not learned of the new leader do. */
+Test(guard_sessions, G5_a_jump_of_cluster_time_past_a_deadline_delays_the_confirmation)
+{
+    for (enum revision_source source = 0; source < SOURCE_COUNT; source++) {
+        struct fixture f;
+        begin(&f);
+        struct fake_grant grant = {.number = 2, .state = GRANT_ACTIVE, .action = "write"};
+        grant.deadline_ms = fake_edge_time_ms(f.edge) + 3600 * 1000;
+        uint64_t revision = fake_edge_put(f.edge, &grant);
+        WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+        struct lapse_guard_session *session = enter_for(&f, "write");
+        SET(f.edge, reached_ms, grant.deadline_ms - 1);
+        revision = fake_edge_notify(f.edge, LAPSE_EVENT_BULK_REVOCATION_COMPLETED);
+        WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+        expect(check_action(&f, "write").permit);
+
+        SET(f.edge, reached_ms, grant.deadline_ms);
+        if (source == SOURCE_EVENT)
+            (void)fake_edge_notify(f.edge, LAPSE_EVENT_BULK_REVOCATION_COMPLETED);
+        else if (source == SOURCE_PROGRESS)
+            fake_edge_progress(f.edge, revision + 1);
+        else
+            fake_edge_resync(f.edge, 1, revision + 1);
+        WAIT_FOR(f.edge, f.edge->messages.received == revision + 1);
+        expect_eq(f.edge->messages.enforced, revision, "source %d", source);
+        expect_not(check_action(&f, "write").permit, "source %d", source);
+        expect_str_eq(f.seen.reason, "EXPIRED");
+        lapse_guard_session_close(session, NULL);
+        WAIT_FOR(f.edge, f.edge->messages.enforced == revision + 1);
+        end(&f);
+    }
+}
+
 Test(guard_sessions, a_session_missing_from_a_snapshot_ends_before_later_revisions_are_confirmed)
 {
     struct fixture f;
