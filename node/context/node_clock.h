@@ -24,7 +24,7 @@ void node_clock_publish(struct node_clock *clock, int64_t time_ms);
 int64_t node_clock_time_ms(const struct node_clock *clock);
 /* Publishes the store's time. Call it before other threads can read an event or a revision of that time. */
 void node_clock_publish_reached(struct node_clock *clock, int64_t time_ms);
-/* Returns that time, which is a lower bound of cluster time, or 0 if none was published yet. Any thread. */
+/* Returns the store's published time, which is a lower bound of cluster time, or 0 if there is none. Any thread. */
 int64_t node_clock_reached_ms(const struct node_clock *clock);
 /* Reads this machine's clocks for the replica. */
 void node_clock_read(const struct node_clock *clock, struct replica_time *now);

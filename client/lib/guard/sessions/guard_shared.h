@@ -48,7 +48,7 @@ struct guard_current {
         /* An upper bound of cluster time, and the local time at which it applied. Unlike the values in guard_state,
          * they survive a reset. */
         int64_t time_us, at_us;
-        int64_t reached_ms; /* A copy of guard_state.reached_ms. */
+        int64_t reached_ms; /* guard_state.reached_ms as of the latest accepted revision. */
     } clock;
 };
 
