@@ -120,7 +120,7 @@ groups:
         expr: max by (cluster) (increase(lapse_raft_elections_total[1h])) - max by (cluster) (increase(lapse_raft_needless_elections_total[1h]) or 0 * lapse_raft_elections_total) >= 5
         labels: {severity: warning}
         annotations:
-          summary: The cluster has held at least 5 elections in the last hour.
+          summary: The cluster has held at least 5 elections in the last hour, apart from those after short pauses.
           runbook_url: '{{ or $externalLabels.lapse_docs_url "file:///usr/share/doc/lapse-doc/html" }}/docs/operations/alerts.html#lapsefrequentelections'
 
       - alert: LapsePeerConnectionsDropped
