@@ -15,8 +15,9 @@
 /* Time that a backend gets to exit by itself after its client has disconnected. */
 #define LEFT_MS 100
 /* Grace period before a session whose termination is not verified becomes an exposure. The watchdog may have to wait
- * for another session of the same revocation to terminate first. */
-#define LOST_GRACE_MS 600
+ * for another session of the same revocation to terminate first. If that session is at another proxy, the watchdog
+ * needs up to 500 ms to detect its termination, and only then starts the rollback of a prepared transaction. */
+#define LOST_GRACE_MS 1200
 /* Maximum number of certificates that are checked against the CRLs per tick. */
 #define VERIFIED_PER_TICK 64
 

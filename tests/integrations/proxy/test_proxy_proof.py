@@ -352,6 +352,21 @@ balance roundrobin
         self.assertEqual(self.prepared_leftovers(), ("0", "1"))
         self.server.sql("update orders set state = 'new'")
 
+    def test_prepared_transaction_is_rolled_back_after_the_session_at_another_proxy(self):
+        second = Proxy(self, "second").launch()
+        self.addCleanup(second.stop, signal.SIGINT)
+        grant = self.grant("write")
+        session = self.session("write")
+        self.prepare(session, "shared")
+        eventually("the second proxy admits the session", lambda: second.psql("write", "").returncode == 0)
+        self.enterContext(Session(second, "write", "orders"))
+        session.process.stdin.close()
+        eventually("the proxy logs the prepared transaction", lambda: "'shared' of orders_write" in self.proxy.log())
+        self.assertEqual(self.prepared_leftovers()[0], "1")
+        enforced, reported = self.revoked(grant)
+        self.assertTrue(enforced, reported)
+        self.assertEqual(self.prepared_leftovers(), ("0", "0"))
+
     def test_failed_rollback_of_a_prepared_transaction_is_retried(self):
         """The revocation does not wait for the other user's session, which started later."""
         requested = self.cluster.grants(
