@@ -1,5 +1,5 @@
 project('lapse', 'c',
-  version: '1.0.0~rc.4~dev',
+  version: '1.0.0~rc.4',
   license: 'Apache-2.0',
   meson_version: '>= 1.0',
   default_options: ['c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
