@@ -156,7 +156,7 @@ Test(guard_state, G5_no_pong_sets_cluster_time_before_a_reached_time)
     expect_eq(guard_state_time_ms(&state, 11 * SECOND), 2000 * 1000);
     guard_state_ended(&state, false); /* A restored cluster can have an earlier time. */
     guard_state_pong(&state, guard_state_ping(&state, 12 * SECOND), 3000, 1002 * SECOND);
-    expect_leq(guard_state_time_ms(&state, 12 * SECOND), 1002 * 1000 + 1);
+    expect_eq(guard_state_time_ms(&state, 12 * SECOND), 1002 * 1000 + 1); /* The bound is rounded up. */
 }
 
 Test(guard_state, an_overtaken_pong_does_not_restore_an_older_time)
