@@ -23,6 +23,8 @@
 /* Extra time between regions, in one-way delays. It covers round trips for the request, the entry and the commit
  * notification, and retransmissions. */
 #define FAR_DELAYS 16
+/* Limit for the mean pause before a probe's operation, because the pause counts toward the cluster's recovery time. */
+#define PROBE_THINK_US (50 * SIM_MILLISECOND)
 
 struct client {
     struct clients *clients;
@@ -56,8 +58,10 @@ static void start_attempt(void *arg, uint64_t tag);
 static void schedule_next_operation(struct client *client)
 {
     struct sim *sim = client->clients->sim;
+    const bool is_capped = client->pinned != NULL && sim->profile->think_us > PROBE_THINK_US;
     client->attempt++;
-    sim_after(sim, sim_around(sim, sim->profile->think_us), begin_operation, client, client->attempt);
+    sim_after(sim, sim_around(sim, is_capped ? PROBE_THINK_US : sim->profile->think_us), begin_operation, client,
+              client->attempt);
 }
 
 static void finish_operation(struct client *client)
