@@ -240,15 +240,23 @@ class Settings(ProxyCase):
         self.addCleanup(release.set)
         eventually("the proxy admits the user", lambda: proxy.psql("read", "").returncode == 0)
         relay.hooks[b"-c work_mem="] = lambda: is_delayed.set() or not release.wait()
-        self.assertEqual(proxy.psql("read", "alter role current_user set work_mem = '5MB'").returncode, 0)
-        first = self.start_login(proxy=proxy)
-        eventually("the reset has begun", is_delayed.is_set)
-        return proxy, first, release
+
+        def start_reset():
+            """Returns None if the readiness probe of the class's proxy has reset the setting first."""
+            self.assertEqual(proxy.psql("read", "alter role current_user set work_mem = '5MB'").returncode, 0)
+            client = self.start_login(proxy=proxy)
+            eventually("the login waits or has completed", lambda: is_delayed.is_set() or client.poll() is not None)
+            return client if is_delayed.is_set() else None
+
+        return proxy, eventually("the reset has begun", start_reset), release
 
     def test_G11_a_slow_reset_delays_only_its_role_and_outlasts_the_login_that_started_it(self):
         grant = self.grant()
         proxy, first, release = self.start_slow_reset("slow")
-        logins = self.server.log().count("user=orders_read")
+        # The readiness probe of the class's proxy also logs in as this role, but under another application name.
+        client_login = "user=orders_read database=postgres application_name=lapse:"
+        logins = self.server.log().count(client_login)
+        self.assertGreater(logins, 0)
         others = [self.start_login("dev2", proxy=proxy) for _ in range(6)]
         self.assertEqual(proxy.psql("write", "select 1", person="dev2").stdout, "1\n")
         self.assertTrue(*self.revoked(grant))
@@ -259,7 +267,7 @@ class Settings(ProxyCase):
             lambda: "still resetting the settings of the role orders_read" in fetch(proxy.metrics_port, "/readyz")[2],
             pause_s=0.2,
         )
-        self.assertEqual(self.server.log().count("user=orders_read"), logins)
+        self.assertEqual(self.server.log().count(client_login), logins)
         sibling = Proxy(self, "sibling").start()
         self.addCleanup(sibling.stop, signal.SIGINT)
         eventually("the waiting logins delay no scan", lambda: "finished checking for access" in sibling.log())
