@@ -89,8 +89,9 @@ enforces() {
   lapse approve "$web"
   eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
   eventually lapse connect db/prod/orders --action read --profile dev1 -- -c 'SELECT 1'
-  lapse connect db/prod/orders --action read --profile dev1 -- -c 'SELECT pg_sleep(600)' &
-  eventually has_sessions orders_read 1
+  lapse connect db/prod/orders --action read --profile dev1 -- -c 'SELECT pg_sleep(600)' >connect.log 2>&1 &
+  # The trace of the wait would displace the client's messages from the end of the log.
+  eventually has_sessions orders_read 1 || { cat connect.log; jobs -l; ps -HC lapse,psql -o pid,stat,wchan,args; return 1; }
   lapse revoke "$database" --reason test
   lapse revoke "$web" --reason test
   has_sessions orders_read 0
