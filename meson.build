@@ -2,7 +2,8 @@ project('lapse', 'c',
   version: '1.0.0~rc.4',
   license: 'Apache-2.0',
   meson_version: '>= 1.0',
-  default_options: ['c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
+  # gnu2x selects C23. The Meson and the GCC of Debian 12, which build its packages, do not accept the name gnu23.
+  default_options: ['c_std=gnu2x', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
 
 cc = meson.get_compiler('c')
 add_project_arguments(
@@ -14,6 +15,8 @@ add_project_arguments(
   cc.get_supported_arguments('-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wvla', '-Wpointer-arith',
     '-Wundef', '-fno-strict-aliasing', '-fstack-protector-strong', '-Wno-missing-field-initializers'),
   language: 'c')
+# From GCC 15, an initializer such as {0} otherwise leaves the bytes after a union's initialized member undefined.
+add_project_arguments(cc.get_supported_arguments('-fzero-init-padding-bits=all'), language: 'c')
 if host_machine.cpu_family() != 'x86_64'
   # Use the signed char and the unfused floating-point operations of x86-64, so that all nodes of a cluster compute the same results.
   add_project_arguments('-fsigned-char', '-ffp-contract=off', language: 'c')

@@ -11,7 +11,7 @@
 #define CONTAINER_OF(pointer, type, member) ((type *)((char *)(pointer) - offsetof(type, member)))
 
 #define ARRAY_LEN(array) (sizeof(array) / sizeof((array)[0]))
-/* Returns the address after the last of `n` elements. An empty array may be NULL, on which C11 allows no arithmetic. */
+/* Returns the address after the last of `n` elements. An empty array may be NULL, on which C23 allows no arithmetic. */
 #define ARRAY_END(array, n) ((n) == 0 ? (array) : (array) + (n))
 
 _Noreturn void check_failed(const char *condition, const char *file, int line);

@@ -11,6 +11,7 @@
 
 #define GRANT_ID "01KDVM8W0001000000000000G0"
 #define PRINCIPAL "spiffe://example.org/user/dev1"
+#define SIXTEEN_BYTES '0', '1', '2', '3', '4', '5', '6', '7', '8', '9', 'a', 'b', 'c', 'd', 'e', 'f'
 
 /* Encodes a literal of lapse.v1's TYPE as the seed NAME. */
 #define SEED(type, name, ...)                                                                                          \
@@ -36,7 +37,7 @@ static void seed_requests(void)
          .ticket = "OPS-17", .task = "restore", .duration_ms = 3600000, .not_before_ms = 1767225602000,
          .pending_until_ms = 1767312000000, .max_uses = 5, .has_binding = true,
          .binding = {.spiffe_id = PRINCIPAL,
-                     .certificate_sha256 = {32, "0123456789abcdef0123456789abcdef"},
+                     .certificate_sha256 = {32, {SIXTEEN_BYTES, SIXTEEN_BYTES}},
                      .networks_count = 2,
                      .networks = {"10.2.0.0/16", "2001:db8::/32"}},
          .labels_count = 2, .labels = {{"team", "orders"}, {"env", "prod"}}, .parent = GRANT_ID);
@@ -49,7 +50,7 @@ static void seed_requests(void)
          .items_count = 2, .items = {{"mcp/files/read", "call"}, {"mcp/files/query/*", "call"}});
     SEED(GetRequest, "get", .grant_id = GRANT_ID);
     SEED(CheckRequest, "check", .subject = PRINCIPAL, .resource = "db/prod/orders", .action = "read",
-         .spiffe_id = PRINCIPAL, .certificate_sha256 = {32, "0123456789abcdef0123456789abcdef"}, .address = "10.2.3.4");
+         .spiffe_id = PRINCIPAL, .certificate_sha256 = {32, {SIXTEEN_BYTES, SIXTEEN_BYTES}}, .address = "10.2.3.4");
     SEED(ListRequest, "list", .has_filter = true,
          .filter = {.subject = PRINCIPAL,
                     .resource = "db/*",
@@ -114,11 +115,11 @@ static void seed_enforcement(void)
     SEED(GetBarrierRequest, "get-barrier", .barrier = 300);
     SEED(ListSessionsRequest, "list-sessions", .has_filter = true, .filter = {.subject = "user:dev1"},
          .point = "edge-1");
-    SEED(EndSessionRequest, "end-session", .session = {16, "0123456789abcdef"}, .reason = "a restart at noon");
+    SEED(EndSessionRequest, "end-session", .session = {16, {SIXTEEN_BYTES}}, .reason = "a restart at noon");
     SEED(FindPointsRequest, "find-points", .grant_id = "01KD0000000000000000000000", .resource = "db/prod/orders");
     SEED(SubscribeRequest, "registration", .which_kind = lapse_v1_SubscribeRequest_registration_tag,
          .kind.registration = {.id = "edge-1",
-                               .instance = {16, "0123456789abcdef"},
+                               .instance = {16, {SIXTEEN_BYTES}},
                                .scope_count = 1,
                                .scope = {"db/*"},
                                .lease_ms = 3000,
@@ -131,7 +132,7 @@ static void seed_enforcement(void)
          .page_size = 10);
     SEED(ResolveExposureRequest, "resolve-exposure", .request_id = "r-9", .id = 300, .reason = "no backend is left");
     SEED(SubscribeRequest, "session", .which_kind = lapse_v1_SubscribeRequest_session_started_tag,
-         .kind.session_started = {{16, "0123456789abcdef"}, "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", "sshd pts/3"});
+         .kind.session_started = {{16, {SIXTEEN_BYTES}}, "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", "sshd pts/3"});
     SEED(SubscribeResponse, "pong", .epoch = 1, .which_kind = lapse_v1_SubscribeResponse_pong_tag,
          .kind.pong = {7, 3000, 1767225600000000});
     SEED(SubscribeResponse, "point-ended", .epoch = 1, .which_kind = lapse_v1_SubscribeResponse_ended_tag,

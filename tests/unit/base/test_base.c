@@ -771,3 +771,26 @@ Test(fair_queue, an_owner_has_a_stable_identity)
     expect_eq(fair_queue_owner(slice_str("user:dev1")), fair_queue_owner(slice_str("user:dev1")));
     expect_neq(fair_queue_owner(slice_str("user:dev1")), fair_queue_owner(slice_str("user:dev2")));
 }
+
+struct tagged_union {
+    int tag;
+    union {
+        char small;
+        char large[256];
+    };
+};
+
+__attribute__((noinline)) static void initialize_small_member(struct tagged_union *value)
+{
+    *value = (struct tagged_union){.tag = 1, .small = 0};
+}
+
+/* C does not guarantee this behaviour, and GCC 15 and later need an option for it, which meson.build sets. */
+Test(compiler, an_initializer_zeroes_the_rest_of_a_union)
+{
+    struct tagged_union value;
+    memset(&value, 0xff, sizeof value);
+    initialize_small_member(&value);
+    for (size_t i = 0; i < sizeof value.large; i++)
+        expect_eq(value.large[i], 0, "byte %zu", i);
+}

@@ -139,7 +139,7 @@ Test(lease_frame, the_largest_items_fill_a_frame_to_its_limit_and_not_beyond)
     struct lease_frame frame;
     struct buf out = frame_of(&report_head);
     struct lease_item item = {.instance = instance, .received = UINT64_MAX, .enforced = UINT64_MAX, .is_leaving = true};
-    for (uint32_t n = 0; !lease_frame_is_full(&out); n++)
+    while (!lease_frame_is_full(&out))
         lease_frame_put_item(&out, &item);
     lease_frame_put_complete(&out);
     expect(out.len <= LEASE_FRAME_MAX && lease_frame_decode(buf_slice(&out), &frame) && frame.report.complete);
