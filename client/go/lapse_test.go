@@ -243,7 +243,7 @@ func TestOnlyUpgradedRequestIsRecordedAndAllAreTerminated(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	var open atomic.Int32
-	for i := 0; i < 450; i++ { // These sessions need three batches.
+	for range 450 { // These sessions need three batches.
 		session, err := f.agent.Begin(context.Background(), f.request)
 		if err != nil {
 			t.Fatal(err)
@@ -506,11 +506,9 @@ func TestRequestWithoutResponseReceivesDenial(t *testing.T) {
 			listen(server)
 			f.expectResponse(f.get(server, "short"), http.StatusOK, "") // The next request reuses this connection.
 			waiting.Add(1)
-			finished.Add(1)
-			go func() {
-				defer finished.Done()
+			finished.Go(func() {
 				f.expectResponse(f.get(server, ""), http.StatusForbidden, "access denied: REVOKED\n")
-			}()
+			})
 		}
 	}
 	waiting.Wait()

@@ -12,7 +12,7 @@ case ${1:-} in
 esac
 build=$(realpath -m "${LAPSE_BUILD:-$root/build}")
 [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
-install_missing golang-go protobuf-compiler protoc-gen-go protoc-gen-go-grpc
+install_missing protobuf-compiler protoc-gen-go protoc-gen-go-grpc
 
 module_directory=$build/tests/linearizability
 rm -rf "$module_directory"

@@ -1,6 +1,10 @@
 // Servers serves the application of test_frameworks.py with each Go framework.
 //
 //	servers PROGRAM FRAMEWORK=PORT...
+//
+// Without a module, Go would select the behaviour of Go 1.20.
+//
+//go:debug default=go1.27
 package main
 
 import (

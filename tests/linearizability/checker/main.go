@@ -44,16 +44,14 @@ func randomDuration(limit time.Duration) time.Duration {
 }
 
 func spawn(group *sync.WaitGroup, run func()) {
-	group.Add(1)
-	go func() {
-		defer group.Done()
+	group.Go(func() {
 		run()
-	}()
+	})
 }
 
 func runConcurrently(n int, run func()) {
 	var group sync.WaitGroup
-	for i := 0; i < n; i++ {
+	for range n {
 		spawn(&group, run)
 	}
 	group.Wait()
@@ -84,7 +82,7 @@ func main() {
 	flag.Parse()
 	rand.Seed(time.Now().UnixNano())
 	var agents []*agent
-	for _, socket := range strings.Split(*sockets, ",") {
+	for socket := range strings.SplitSeq(*sockets, ",") {
 		agents = append(agents, connectAgent(socket))
 	}
 	workloads := runWorkloads(connect(strings.Split(*endpoints, ","), *pki), agents)
