@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Usage: http_proxy.py LISTEN-ADDRESS TARGET-ADDRESS
 
 A streaming HTTP proxy for clients that present the token of a grant to read web/reports. Each address is HOST:PORT."""

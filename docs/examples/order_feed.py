@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Usage: order_feed.py PORT
 
 Sends an endless HTTP response to each client on loopback. The tutorials put a proxy in front of this service."""

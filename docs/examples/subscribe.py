@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Usage: subscribe.py SUBJECT RESOURCE ACTION
 
 Opens a session for a client on this machine, and prints its termination when it arrives on the revocation stream."""

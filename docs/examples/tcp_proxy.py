@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Usage: tcp_proxy.py PORT TARGET-HOST TARGET-PORT RESOURCE CERTIFICATE KEY CA-FILE
 
 A TCP proxy for clients that authenticate with TLS certificates, and have a grant to connect to RESOURCE."""

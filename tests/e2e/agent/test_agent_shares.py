@@ -13,7 +13,6 @@ import re
 import selectors
 import signal
 import socket
-import sys
 
 import pytest
 import yaml
@@ -179,7 +178,7 @@ def list_routes():
     yield ExtAuthz()
     yield SessionClient("go", lambda directory: [build_go_example("httpproxy", directory)])
     yield SessionClient("nodejs", lambda _: ["node", NODEJS / "examples/http-proxy.js"])
-    yield SessionClient("python", lambda _: [sys.executable, "-B", EXAMPLES / "http_proxy.py"])
+    yield SessionClient("python", lambda _: ["python3", "-B", EXAMPLES / "http_proxy.py"])
 
 
 ROUTES = {route.name: route for route in list_routes()}

@@ -6,7 +6,6 @@ import signal
 import socket
 import ssl
 import struct
-import sys
 from pathlib import Path
 
 import pytest
@@ -47,7 +46,7 @@ class Relays(AgentCase):
     def setUpClass(cls):
         super().setUpClass()
         cls.commands = {
-            "python": (sys.executable, "-c", PLAIN_PROXY),
+            "python": ("python3", "-c", PLAIN_PROXY),
             "python-tls": (EXAMPLES / "tcp_proxy.py",),
             "go-tls": (build_go_example("tcpproxy", cls.cluster.dir),),
             "nodejs-tls": ("node", NODEJS / "examples/tcp-proxy.js"),

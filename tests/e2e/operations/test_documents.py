@@ -69,9 +69,9 @@ class DocumentsTest(unittest.TestCase):
         eventually(
             "the agent registers", lambda: re.search(r"^tutorial ", reader.shell("operator", points, code=None), re.M)
         )
-        start_job("/usr/bin/python3 docs/examples/order_feed.py")
+        start_job("docs/examples/order_feed.py")
         reader.run_command("lapse pki issue")
-        start_job("/usr/bin/python3 docs/examples/tcp_proxy.py")
+        start_job("docs/examples/tcp_proxy.py")
         reader.run_command("cat")
         download = reader.take("curl") + " --max-time 2"
         denied = eventually(
