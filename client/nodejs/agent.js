@@ -365,7 +365,7 @@ class Agent {
   }
 
   async #maintainRegistration() {
-    for (let reported; !this.#isClosing; ) {
+    for (let reported; !this.#isClosing;) {
       const error = await this.#serveRun().catch((error) => error);
       if (error && error.message !== reported)
         this[reportError](new UnavailableError(`cannot register at the agent; retrying: ${error.message}`));

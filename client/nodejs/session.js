@@ -43,7 +43,7 @@ export function reset(socket) {
   if (!socket.destroyed && !socket.connecting && socket.remoteFamily && !isSendingFin) {
     if (!socket.encrypted) socket.resetAndDestroy();
     // Node.js has no public way to reset a TLS socket. This flag makes its TCP socket reset when the TLS socket is
-    // destroyed. Resetting the TCP socket directly would suppress the TLS socket's close event in Node.js 18.
+    // destroyed.
     else if (socket._parent) socket._parent.resetAndClosing = true;
   }
   socket.destroy();

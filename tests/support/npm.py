@@ -23,5 +23,5 @@ def fetch(name, packages):
 
 def fetch_mcp():
     """Fetches the official MCP clients and servers."""
-    sdk = "client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3"
-    return fetch("mcp-peers", [*(f"@modelcontextprotocol/{name}" for name in sdk), "zod@4", "undici@6"])
+    sdk = "client@2.6.0", "server@2.6.0", "node@2.1.3", "sdk@1.32.3"
+    return fetch("mcp-peers", [*(f"@modelcontextprotocol/{name}" for name in sdk), "zod@4", "undici@8"])

@@ -35,7 +35,7 @@ HANDLER = """function handle(request, response) {
 
 
 def fetch_modules():
-    return npm.fetch("stock-clients", ["eventsource@3", "pm2@7"]) / "node_modules"
+    return npm.fetch("stock-clients", ["eventsource@5", "pm2@7"]) / "node_modules"
 
 
 class StockClients(unittest.TestCase):

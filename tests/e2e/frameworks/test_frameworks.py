@@ -44,9 +44,8 @@ EXIT_EXPOSED = 5  # The exit code of `lapse revoke` if a session is still open.
 
 @pytest.fixture(scope="module", autouse=True)
 def npm_packages():
-    # Fastify 5 does not support Debian 12's Node.js.
-    with_adapter = "express@5", "express4@npm:express@4", "fastify@4", "socket.io@4", "ws@8"
-    npm.fetch(WORK.name, ["@hapi/hapi@21", "hono@4", "@hono/node-server@1", *with_adapter])
+    with_adapter = "express@5", "express4@npm:express@4", "fastify@5", "socket.io@4", "ws@8"
+    npm.fetch(WORK.name, ["@hapi/hapi@21", "hono@5", "@hono/node-server@2", *with_adapter])
 
 
 class HttpClient:

@@ -25,9 +25,8 @@ VALIDATE = (
 
 @pytest.fixture(scope="module", autouse=True)
 def npm_packages():
-    # These are the latest versions that run on Debian 12's Node.js.
-    connect = "@connectrpc/connect-node@2.0", "@connectrpc/connect@2.0", "@bufbuild/protobuf@2"
-    npm.fetch(MODULES.name, [*connect, "@apidevtools/swagger-parser@10"])
+    connect = "@connectrpc/connect-node@2.4", "@connectrpc/connect@2.4", "@bufbuild/protobuf@2"
+    npm.fetch(MODULES.name, [*connect, "@apidevtools/swagger-parser@13"])
 
 
 class Clients(unittest.TestCase):

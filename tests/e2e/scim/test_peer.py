@@ -18,7 +18,7 @@ KEPT = "userName", "externalId", "active", "displayName", "name", "emails", "loc
 
 @pytest.fixture(scope="module", autouse=True)
 def npm_packages():
-    npm.fetch("scim-peer", ["scimmy-routers@1.3.2", "scimmy@1.3", "express@4"])
+    npm.fetch("scim-peer", ["scimmy-routers@1.3.2", "scimmy@1.4", "express@5"])
 
 
 def run_life_cycle(sender, prefix):

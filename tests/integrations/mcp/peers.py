@@ -28,33 +28,21 @@ HERE = pathlib.Path(__file__).resolve().parent
 # 2026-07-28.
 CLIENTS = "1.x", "old", "new"
 NODE_FLAGS = []  # Options for Node.js. A test may replace them before it starts a process.
-FOR_NODE_18 = [
-    "--experimental-global-webcrypto",
-    "--import",
-    "data:text/javascript,"
-    + "".join(
-        f"Object.defineProperty(Array.prototype, '{new}', {{value(...a) {{ return [...this].{old}(...a); }}}});"
-        for new, old in (("toReversed", "reverse"), ("toSorted", "sort"))
-    ),
-]
 
 
 @functools.cache
 def link_script(script):
     """Links a script of this directory into the package directory, because Node.js resolves packages relative to the
-    script. Returns the link, and the options that the installed Node.js requires."""
+    script. Returns the link."""
     link = npm.fetch_mcp() / script
     with contextlib.suppress(FileExistsError):
         link.symlink_to(HERE / script)
-    # The packages require Node.js 20. Debian 12's Node.js 18 lacks the global `crypto` and two array methods.
-    is_18 = subprocess.run(["node", "--version"], capture_output=True, text=True, check=True).stdout.startswith("v18.")
-    return link, FOR_NODE_18 * is_18
+    return link
 
 
 def node(script):
     """Returns the command that runs a script of this directory."""
-    link, options = link_script(script)
-    return ["node", "--preserve-symlinks-main", *options, *NODE_FLAGS, str(link)]
+    return ["node", "--preserve-symlinks-main", *NODE_FLAGS, str(link_script(script))]
 
 
 def text_of(result):

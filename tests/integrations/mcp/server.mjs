@@ -29,7 +29,6 @@ async function work({ tag, ms = Infinity }, call, obeys) {
   for (
     const end = Date.now() + ms;
     Date.now() < end && !existsSync(`${journal}.${tag}`) && !(obeys && call.signal.aborted);
-
   )
     await sleep(Math.min(50, ms));
   return text(`done ${tag}`);

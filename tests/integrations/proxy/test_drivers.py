@@ -246,7 +246,7 @@ class Drivers(unittest.TestCase):
         self.assertEqual(dict(zip(self.routes, done.stdout.splitlines())), dict.fromkeys(self.routes, expected))
 
     def test_node_postgres_works_through_the_proxy(self):
-        packages = "pg@8.16", "pg-copy-streams@6", "pg-cursor@2.15"
+        packages = "pg@8.23", "pg-copy-streams@7", "pg-cursor@2.22"
         fetched = run(
             "bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, "pg", *packages, check=False
         )

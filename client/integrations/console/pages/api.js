@@ -121,7 +121,7 @@ async function read(method, message, signal) {
  */
 export async function call(method, message = {}, { signal } = {}) {
   const untilMs = performance.now() + READ_MS;
-  for (let inOutage = 0; ; ) {
+  for (let inOutage = 0; ;) {
     try {
       const response = await read(method, message, signal);
       if (response.revision) setStartPosition(`${response.epoch}-${response.revision}`);
@@ -206,7 +206,7 @@ async function* readEvents(body) {
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   try {
-    for (let piece; !(piece = await reader.read()).done; ) {
+    for (let piece; !(piece = await reader.read()).done;) {
       const blocks = (rest + piece.value).split('\n\n');
       rest = blocks.pop();
       yield* blocks.map(readEvent).filter(event => event.data !== undefined);

@@ -14,11 +14,9 @@ build=${LAPSE_BUILD:-$root/build}
 [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
 command -v oauth2-proxy >/dev/null || { echo "skipped: requires oauth2-proxy on PATH"; exit 77; }
 
-wanted=(chromium chromium-driver fonts-dejavu-core prometheus python3-selenium python3-jwcrypto)
-command -v npm >/dev/null || wanted+=(nodejs npm)
-install_missing "${wanted[@]}"
+install_missing chromium chromium-driver fonts-dejavu-core prometheus python3-selenium python3-jwcrypto
 
 npm_fetch "$build" axe-core axe-core@4
-npm_fetch "$build" oidc-provider oidc-provider@8
+npm_fetch "$build" oidc-provider oidc-provider@9
 export LAPSE_BUILD=$build LAPSE_AXE=$build/axe-core/node_modules/axe-core/axe.min.js LAPSE_OIDC_PROVIDER=$build/oidc-provider
 run_pytest "$root/tests/integrations/console/gateway/test_gateway.py" "$@"

@@ -14,9 +14,7 @@ esac
 build=${LAPSE_BUILD:-$root/build}
 [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
 
-wanted=(chromium chromium-driver fonts-dejavu-core python3-selenium python3-jwcrypto)
-command -v npm >/dev/null || wanted+=(nodejs npm)
-install_missing "${wanted[@]}"
+install_missing chromium chromium-driver fonts-dejavu-core python3-selenium python3-jwcrypto
 
 # axe-core detects accessibility problems.
 axe=$build/axe-core

@@ -13,12 +13,8 @@ esac
 build=${LAPSE_BUILD:-$root/build}
 [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
 
-wanted=(glewlwyd chromium chromium-driver python3-selenium postgresql python3-jwcrypto)
-command -v node >/dev/null || wanted+=(nodejs)
-command -v npm >/dev/null || wanted+=(npm)
-install_missing "${wanted[@]}"
+install_missing glewlwyd chromium chromium-driver python3-selenium postgresql python3-jwcrypto
 
-# The version below is the latest that runs on Debian 12's Node.js.
 provider=$build/oidc-provider
-npm_fetch "$build" oidc-provider oidc-provider@8
+npm_fetch "$build" oidc-provider oidc-provider@9
 LAPSE_BUILD=$build LAPSE_OIDC_PROVIDER=$provider run_pytest "$root/tests/integrations/proxy/login_providers/test_providers.py" "$@"
