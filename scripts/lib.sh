@@ -45,7 +45,7 @@ core_test_packages=(abigail-tools nftables nginx haproxy caddy php-fpm sudo open
   black btrfs-progs clang-format-19 pyflakes3
   golang-github-gin-gonic-gin-dev golang-github-go-chi-chi-dev golang-github-gorilla-websocket-dev
   golang-github-golang-protobuf-1-5-dev golang-google-grpc-dev protoc-gen-go protoc-gen-go-grpc
-  golang-go nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-jwt
+  prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-jwt
   python3-requests python3-uvloop python3-yaml shellcheck spin zsh fish)
 # The packages that scripts/test --full needs.
 test_packages=("${core_test_packages[@]}" default-jdk-headless libpostgresql-jdbc-java mariadb-server openssh-server pamtester pgbouncer
@@ -164,6 +164,20 @@ install_missing() {
   [ ${#missing[@]} -eq 0 ] || { as_root apt-get update -qq && install_quietly "${missing[@]}"; }
 }
 
+# Exits unless PATH has the releases of Go and Node.js that the session packages require. Debian's releases are too old.
+require_go_and_nodejs() {
+  require_version Go "$(sed -n 's/^go //p' "$root/client/go/go.mod")" go version
+  require_version Node.js "$(grep -oP '"node": ">=\K\d+' "$root/client/nodejs/package.json")" node --version
+}
+
+# Exits unless the command prints at least the minimum version. require_version NAME MINIMUM COMMAND...
+require_version() {
+  local found
+  found=$("${@:3}" 2>/dev/null | grep -m 1 -oP '^\D*\K[\d.]+') || true
+  printf '%s\n' "$2" "${found:-0}" | sort --version-sort --check=quiet ||
+    die "these tests require $1 $2 or later, but PATH has ${found:-none}; install it, and add it to PATH"
+}
+
 # Prints the mirror that this machine already uses, so that a private mirror also serves backports. debian_mirror CODENAME
 debian_mirror() {
   # shellcheck disable=SC2016 # apt expands these fields.
@@ -247,7 +261,7 @@ npm_fetch() {
   local build=$1 modules=$1/$2 npm=(npm)
   shift 2
   [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build does not contain lapse and lapsed; run scripts/build"
-  command -v npm >/dev/null || die "npm is not installed; run scripts/setup --tests"
+  command -v npm >/dev/null || die "npm is not in PATH; install Node.js, which includes it"
   [ ! -d "$modules/node_modules/${1%@*}" ] || return 0
   mkdir -p "$modules"
   # Undo tests/support/isolate.sh, because the download needs the machine's network and its TLS settings.

@@ -26,11 +26,18 @@ jobs:
       # The fault tests create namespaces and mounts. An init process must reap the processes that the tests orphan.
       options: --privileged --init
     steps:
-      - run: apt-get update && apt-get install --yes ca-certificates git
+      - run: apt-get update && apt-get install --yes ca-certificates git libatomic1
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - run: git config --system --add safe.directory "$PWD"
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: client/go/go.mod
+          cache: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version-file: client/nodejs/package.json
       - run: .ci/run ${{ matrix.job }}
         # The limit applies to this step, so that the logs are uploaded after a timeout.
         timeout-minutes: ${{ matrix.job == 'nightly' && 350 || 90 }}

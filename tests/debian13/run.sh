@@ -72,8 +72,19 @@ step_readme() {
   in_system runuser -u dev1 -- env PATH=/usr/local/bin:/usr/bin:/bin bash -ec "$commands"
 }
 
+# Debian 13's releases of Go and Node.js are too old, so the system gets copies of this machine's.
+copy_go_and_nodejs() {
+  require_go_and_nodejs
+  rsync --archive --delete "$(go env GOROOT)/" "$system/usr/local/go"
+  rsync --archive --delete "$(dirname "$(realpath "$(command -v npm)")")/../" "$system/usr/local/lib/npm"
+  install "$(node --print process.execPath)" "$system/usr/local/bin"
+  ln -sf ../go/bin/{go,gofmt} "$system/usr/local/bin"
+  ln -sf ../lib/npm/bin/npm-cli.js "$system/usr/local/bin/npm"
+}
+
 step_suite() {
   update_sources
+  copy_go_and_nodejs
   in_system LAPSE_FAIL_ON_SKIP=1 scripts/test --suite "$1"
 }
 
