@@ -4,6 +4,7 @@
 previous_commit=1395b9e83a1fa55683fe625f87077526827e114f
 # shellcheck disable=SC2034 # The tests read it.
 previous_version=1.0.0~rc.3
+previous_compiler=/usr/bin/gcc # That release supports only Debian's compiler.
 previous=$root/build-previous/$previous_commit
 
 # Copies the sources from the Git history to $previous, unless they are there. Exits with 77 (skipped) if the history lacks them.
@@ -26,7 +27,7 @@ package_previous_release() {
   rm -rf "$new"
   mkdir -p "$new/source"
   git -C "$root" archive "$previous_commit" | tar -C "$new/source" -x
-  run_step "$new/log" 'Packaging the previous release' env -C "$new/source" CC="$(compiler gcc)" \
+  run_step "$new/log" 'Packaging the previous release' env -C "$new/source" CC="$(compiler "$previous_compiler")" \
     DEB_BUILD_OPTIONS='noopt noautodbgsym' DEB_CFLAGS_APPEND=-g0 dpkg-buildpackage -B -us -uc
   rm -rf "$new/source"
   env -C "$new" apt-get download -qq -o APT::Sandbox::User="$(id -un)" "libraft0=$(installed_version libraft0)" # Its nodes need this library.
