@@ -183,7 +183,7 @@ class Verdicts(CommandCase):
         programs = {
             "Python HTTP": http_example,
             "Python TCP": tcp_example,
-            "Python HTTP on uvloop": self.patch_proxy("uvloop", ON_UVLOOP, "http_proxy.py"),
+            "Python HTTP on Debian's uvloop": (sys.executable, *self.patch_proxy("uvloop", ON_UVLOOP, "http_proxy.py")),
             "Go HTTP": (build_go_example("httpproxy", self.directory), *HTTP),
             "Go TCP": (build_go_example("tcpproxy", self.directory), *TCP),
             "Node.js HTTP": ("node", NODEJS / "examples/http-proxy.js", *HTTP),
