@@ -2,12 +2,14 @@
 // - It keeps the session open until those promises have settled.
 // - It starts no handler after the session has been terminated or confirmed.
 // - It rejects a request without a session, which has arrived through an unprotected server.
+import { finished } from "node:stream";
 import { isPromise } from "node:util/types";
 
 import {
   NO_SESSION,
   callHandler,
   callNextHandler,
+  observeEnd,
   sessionOf,
   sessions,
   wrapArguments,
@@ -88,13 +90,7 @@ export function trackFastify(app) {
   wrapArguments(app, ["setErrorHandler"], (handler) => trackFastifyStep("errorHandler", handler));
   // The wrapper of this hook rejects a request without a session, before any other hook runs.
   app.addHook("onRequest", (request, reply, done) => {
-    // An async handler awaits or returns the reply if a callback will send it. The reply also resolves when the client
-    // disconnects, so the callback has finished only when it has ended the response.
-    const then = reply.then;
-    reply.then = (...args) => {
-      sessionOf(request)[beginHandler](false);
-      then.apply(reply, args);
-    };
+    trackReply(sessionOf(request), reply);
     done();
   });
   app.addHook("onRoute", (route) => {
@@ -102,6 +98,24 @@ export function trackFastify(app) {
       if (route[step]) route[step] = trackFastifyStep(step, route[step]);
   });
   return app;
+}
+
+// An async handler awaits or returns the reply if a callback will send it. That callback has finished only when it has
+// ended the response, even if the client has disconnected.
+function trackReply(session, reply) {
+  const then = reply.then.bind(reply);
+  const hasEnded = new Promise((resolve) => observeEnd(reply.raw, resolve));
+  // After a disconnect, Fastify 5 never settles the reply, so the handler would keep its session open permanently. An
+  // incomplete reply must be rejected, because a hook that awaits it would otherwise pass the request on.
+  const waitClosed = async () => {
+    await hasEnded;
+    await new Promise((resolve) => finished(reply.raw, resolve));
+    if (!reply.sent) throw new Error("the connection was closed before the reply was complete");
+  };
+  reply.then = (onFulfilled, onRejected = () => {}) => {
+    session[beginHandler](false);
+    Promise.race([new Promise(then), waitClosed()]).then(onFulfilled, onRejected);
+  };
 }
 
 function trackFastifyStep(step, handler) {

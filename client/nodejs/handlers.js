@@ -36,6 +36,25 @@ export function callNextHandler(session, call) {
   return session[isActive] ? call() : session[beginHandler](true)();
 }
 
+// Calls `onEnd` when the application ends or destroys the response or pipes a stream into it, even if the client has
+// disconnected. Node.js itself calls neither method.
+export function observeEnd(response, onEnd) {
+  const observe = (method) =>
+    function (...args) {
+      onEnd();
+      return method.apply(this, args);
+    };
+  // Middleware such as compression replaces the method, and does not call the original if the client has disconnected.
+  let end = observe(response.end);
+  Object.defineProperty(response, "end", {
+    configurable: true,
+    get: () => end,
+    set: (value) => (end = observe(value)),
+  });
+  response.destroy = observe(response.destroy);
+  response.once("pipe", onEnd);
+}
+
 // Replaces each present and future listener of an emitter with `wrap(event, listener)`, unless that returns a false
 // value.
 export function wrapListeners(emitter, wrap) {

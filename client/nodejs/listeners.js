@@ -4,7 +4,7 @@ import https from "node:https";
 
 import { isExpressApplication, trackExpress } from "./adapters.js";
 import { Exchange, denialOf, encodeDenial } from "./exchange.js";
-import { callHandler, callNextHandler, sessions, wrapListeners } from "./handlers.js";
+import { callHandler, callNextHandler, observeEnd, sessions, wrapListeners } from "./handlers.js";
 import {
   DeniedError,
   UnavailableError,
@@ -95,25 +95,6 @@ function serveRequest(agent, access, dispatch, request, response) {
     },
     deny: ({ status, headers, body }) => response.writeHead(status, headers).end(body),
   });
-}
-
-// Calls `onEnd` when the application ends or destroys the response or pipes a stream into it, even if the client has
-// disconnected. Node.js itself calls neither method.
-function observeEnd(response, onEnd) {
-  const observe = (method) =>
-    function (...args) {
-      onEnd();
-      return method.apply(this, args);
-    };
-  // Middleware such as compression replaces the method, and does not call the original if the client has disconnected.
-  let end = observe(response.end);
-  Object.defineProperty(response, "end", {
-    configurable: true,
-    get: () => end,
-    set: (value) => (end = observe(value)),
-  });
-  response.destroy = observe(response.destroy);
-  response.once("pipe", onEnd);
 }
 
 function serveUpgrade(agent, access, dispatch, request, socket) {

@@ -5,6 +5,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import fs from "node:fs";
 import http from "node:http";
+import { PassThrough } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import Hapi from "@hapi/hapi";
@@ -74,6 +75,15 @@ async function serveFastify(framework, server) {
       run(framework, "callback", sessionOf(request), send).then(() => reply.raw.end());
       return reply;
     });
+    const download = (request, reply) => {
+      const stream = new PassThrough();
+      stream.write("started");
+      return reply.send(stream);
+    };
+    const downloadAsync = async (request, reply) => download(request, reply);
+    plugin.get("/run/download", download);
+    plugin.get("/run/download-async", downloadAsync);
+    plugin.get("/run/download-hook", { preHandler: downloadAsync }, async () => fs.writeFileSync("handled", ""));
     plugin.get("/run/:operation", (request, reply) => runRequest(framework, request.raw, reply.hijack().raw));
   });
   await app.ready();

@@ -10,6 +10,7 @@ stream    sends "tick" until it is cancelled.
 ignore    ignores cancellation. It runs until the file "release" exists, and then creates FRAMEWORK.ignore.finished.
 continue  completes its response, and then behaves like "ignore". A Go handler completes its response only by returning.
 callback  behaves like "ignore", in a callback that completes Fastify's reply or in middleware of Socket.IO.
+download  sends a stream that never ends as Fastify's reply. Its variants do so in an async handler and in a hook.
 delay     waits for "release" in middleware. The handler then creates FRAMEWORK.delay.finished.
 """
 
@@ -406,6 +407,14 @@ class Conformance(ClusterCase):
 
     def test_G5_callback_or_middleware_that_continues_is_an_exposure_until_it_finishes(self):
         self.assert_exposed_until_finished("callback", ["fastify", "socket-io"])
+
+    def test_G5_download_from_fastify_causes_no_exposure_after_a_revocation_or_a_disconnect(self):
+        with self.assert_bystander_is_unharmed(["fastify"]):
+            for operation in "download", "download-async", "download-hook":
+                self.start_operations("dev1", operation, ["fastify"])["fastify"].close()
+                self.start_operations("dev1", operation, ["fastify"])
+            self.assert_revocations_exit_with(0, ["fastify"])
+        self.assertFalse((self.pod.directory / "handled").exists(), "a hook has responded, but its handler has run")
 
     def test_G5_unfinished_handler_stays_an_exposure_but_causes_no_outage_when_the_agent_is_lost(self):
         self.start_pod()
