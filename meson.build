@@ -28,7 +28,8 @@ if get_option('fuzzer')
   # Add the coverage instrumentation that guides libFuzzer. The macro disables checks that no mutated input could pass.
   add_project_arguments('-fsanitize=fuzzer-no-link', '-DFUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION', language: 'c')
 endif
-add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
+# Crash reports name the build ID, which not every compiler adds by default.
+add_project_link_arguments('-Wl,-z,relro,-z,now,--build-id', language: 'c')
 
 # With sanitizers (scripts/test --full), optimize only the code that tests use heavily. The rest then compiles in half the time.
 busy_options = get_option('b_sanitize') == 'none' ? [] : ['optimization=1']

@@ -7,6 +7,7 @@ import re
 import resource
 import socket
 import subprocess
+import sysconfig
 import unittest
 from signal import SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGKILL, SIGSEGV, SIGSTOP, SIGSYS, SIGTRAP
 
@@ -113,7 +114,10 @@ class Reports(unittest.TestCase):
         self.assertEqual(crash("nested")[0], -SIGSEGV)
 
     def test_a_failed_check_is_reported_while_another_thread_holds_the_locks_of_libc(self):
-        code, report = crash("locks")
+        # This requires a libgcc_s that was built for glibc 2.35 or later, as Debian's is. A separately installed GCC
+        # may have replaced that library with one whose unwinder takes the loader's lock.
+        libraries = f"LD_LIBRARY_PATH=/lib/{sysconfig.get_config_var('MULTIARCH')}"
+        code, report = crash("locks", prefix=("env", libraries))
         self.assertEqual(code, -SIGABRT)
         self.assertRegex(report, r"can't happen: !is_scenario.*crash_probe.c:\d+")
         self.assertIn("main", resolve_functions(report))
