@@ -92,8 +92,16 @@ int64_t ageing_skipped_since(int64_t since_us)
     return skipped_us;
 }
 
+/* The latest confirmation of the time. While cluster time is unverified, it lacks the skips before an outage or after a
+ * backup, and it gains them all in this step. */
+static struct {
+    int64_t ended_us, step_ms;
+} confirmation;
+
 bool ageing_may_have_passed(int64_t constant_ms, int64_t since_us)
 {
+    if (since_us <= confirmation.ended_us && confirmation.step_ms >= constant_ms)
+        return true;
     return (sim_now_us() - since_us) * 102 / 100 + ageing_skipped_since(since_us) >= constant_ms * MILLISECOND &&
            n_skips > 0;
 }
@@ -145,9 +153,11 @@ static void confirm_time(void *unused)
         struct fault *outage = faults_record(WITH_AGEING, NULL);
         struct lapse_roles_change change;
         struct lapse_error error;
+        confirmation.step_ms = args.time_ms - store_time_ms(replica_store(leader->context->replica));
+        confirmation.ended_us = FOREVER;
         if (!lapse_is_ok(lapse_set_time(operator, & args, 3000, &change, &error)))
             sim_trace("the time stays unverified: %s", error.message);
-        outage->ended_us = sim_now_us();
+        confirmation.ended_us = outage->ended_us = sim_now_us();
     }
 }
 

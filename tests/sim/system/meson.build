@@ -99,6 +99,8 @@ system_tests = {
 foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: sim_timeout_s)
 endforeach
+test('sim of a barrier that is removed when the time is confirmed', system_sim, suite: 'sim', timeout: sim_timeout_s,
+  args: ['--seed', '1541122289', '--with', 'ageing,restore', '--without', 'rollback,level-changes'])
 test('sim G5 ageing with a restore', system_sim, suite: ['sim', 'long'], timeout: long_sim_timeout_s,
   args: ['--first', '21001', '--seeds', '6', '--with', 'ageing,restore', '--without', 'rollback,level-changes'])
 test('sim of G11 with a shared link, many seeds', system_sim, args: ['--seeds', '20', '--with', 'shared-link'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
