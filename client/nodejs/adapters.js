@@ -101,20 +101,24 @@ export function trackFastify(app) {
 }
 
 // An async handler awaits or returns the reply if a callback will send it. That callback has finished only when it has
-// ended the response, even if the client has disconnected.
+// sent the reply or ended the response, even if the client has disconnected.
 function trackReply(session, reply) {
-  const then = reply.then.bind(reply);
-  const hasEnded = new Promise((resolve) => observeEnd(reply.raw, resolve));
-  // After a disconnect, Fastify 5 never settles the reply, so the handler would keep its session open permanently. An
-  // incomplete reply must be rejected, because a hook that awaits it would otherwise pass the request on.
+  const { send, then } = reply;
+  const hasResponded = Promise.withResolvers();
+  observeEnd(reply.raw, hasResponded.resolve);
+  reply.send = (...args) => {
+    hasResponded.resolve();
+    return send.apply(reply, args);
+  };
+  // After a disconnect, Fastify 5 never settles the reply, so the handler would keep its session open permanently.
   const waitClosed = async () => {
-    await hasEnded;
+    await hasResponded.promise;
     await new Promise((resolve) => finished(reply.raw, resolve));
-    if (!reply.sent) throw new Error("the connection was closed before the reply was complete");
+    if (!reply.sent) reply.hijack(); // A hook that awaits the reply would otherwise pass the request on.
   };
   reply.then = (onFulfilled, onRejected = () => {}) => {
-    session[beginHandler](false);
-    Promise.race([new Promise(then), waitClosed()]).then(onFulfilled, onRejected);
+    const closed = waitClosed().then(session[beginHandler](false));
+    Promise.race([new Promise(then.bind(reply)), closed]).then(onFulfilled, onRejected);
   };
 }
 

@@ -111,7 +111,7 @@ export function sessionOf(requestOrSocket: object): Session;
  */
 export function trackExpress<T extends Function>(app: T): T;
 
-/** Tracks the handlers and hooks of a Fastify 4 or 5 instance. Call it first. It throws if a route already exists. */
+/** Tracks the handlers and hooks of a Fastify 5 instance. Call it first. It throws if a route already exists. */
 export function trackFastify<T extends object>(app: T): T;
 
 /** Tracks the `connection` listeners of a ws WebSocketServer, and all listeners of its sockets. */

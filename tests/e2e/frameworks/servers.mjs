@@ -83,6 +83,12 @@ async function serveFastify(framework, server) {
     const downloadAsync = async (request, reply) => download(request, reply);
     plugin.get("/run/download", download);
     plugin.get("/run/download-async", downloadAsync);
+    plugin.get("/run/download-detached", (request, reply) => void downloadAsync(request, reply));
+    plugin.get("/run/download-late", async (request, reply) => {
+      reply.raw.write("started");
+      await once(reply.raw, "close");
+      return reply.send(new Response("late"));
+    });
     plugin.get("/run/download-hook", { preHandler: downloadAsync }, async () => fs.writeFileSync("handled", ""));
     plugin.get("/run/:operation", (request, reply) => runRequest(framework, request.raw, reply.hijack().raw));
   });

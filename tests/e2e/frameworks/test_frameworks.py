@@ -10,7 +10,7 @@ stream    sends "tick" until it is cancelled.
 ignore    ignores cancellation. It runs until the file "release" exists, and then creates FRAMEWORK.ignore.finished.
 continue  completes its response, and then behaves like "ignore". A Go handler completes its response only by returning.
 callback  behaves like "ignore", in a callback that completes Fastify's reply or in middleware of Socket.IO.
-download  sends a stream that never ends as Fastify's reply. Its variants do so in an async handler and in a hook.
+download  sends a stream that never ends as Fastify's reply. Its variants differ in how and when they send it.
 delay     waits for "release" in middleware. The handler then creates FRAMEWORK.delay.finished.
 """
 
@@ -410,7 +410,7 @@ class Conformance(ClusterCase):
 
     def test_G5_download_from_fastify_causes_no_exposure_after_a_revocation_or_a_disconnect(self):
         with self.assert_bystander_is_unharmed(["fastify"]):
-            for operation in "download", "download-async", "download-hook":
+            for operation in "download", "download-async", "download-detached", "download-hook", "download-late":
                 self.start_operations("dev1", operation, ["fastify"])["fastify"].close()
                 self.start_operations("dev1", operation, ["fastify"])
             self.assert_revocations_exit_with(0, ["fastify"])
