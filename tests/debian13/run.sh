@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Usage: tests/debian13/run.sh [STEP...]
 #
-# Builds and tests the source tree on Debian 13, in a root file system that debootstrap creates. The script requires root, and access to
-# Debian's mirror and to npm. Without arguments, it runs all steps in this order, which takes more than an hour:
+# Builds and tests the source tree on Debian 13, in a root file system that debootstrap creates. The script requires root, Go, Node.js, and
+# access to Debian's mirror and to npm. Without arguments, it runs all steps in this order, which takes more than an hour:
 #
 #    readme        Creates a minimal system, and runs the README's two commands as an unprivileged user with sudo.
 #    e2e           Runs that suite as root. A skipped test counts as a failure.
