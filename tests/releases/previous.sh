@@ -28,6 +28,7 @@ package_previous_release() {
   mkdir -p "$new/source"
   git -C "$root" archive "$previous_commit" | tar -C "$new/source" -x
   run_step "$new/log" 'Packaging the previous release' env -C "$new/source" CC="$(compiler "$previous_compiler")" \
+    LD_LIBRARY_PATH="/lib/$("$previous_compiler" -print-multiarch)" \
     DEB_BUILD_OPTIONS='noopt noautodbgsym' DEB_CFLAGS_APPEND=-g0 dpkg-buildpackage -B -us -uc
   rm -rf "$new/source"
   env -C "$new" apt-get download -qq -o APT::Sandbox::User="$(id -un)" "libraft0=$(installed_version libraft0)" # Its nodes need this library.
