@@ -19,7 +19,8 @@ import psycopg
 import psycopg.conninfo
 
 from tests.integrations.proxy.database_proxy import RESOURCE, Proxy
-from tests.support.harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, postgres_programs, principal, run
+from tests.support import npm
+from tests.support.harness import LAPSE, Cluster, eventually, free_ports, postgres_programs, principal, run
 from tests.integrations.common.postgres import Postgres
 
 WORKLOADS = pathlib.Path(__file__).resolve().with_name("drivers")
@@ -246,16 +247,11 @@ class Drivers(unittest.TestCase):
         self.assertEqual(dict(zip(self.routes, done.stdout.splitlines())), dict.fromkeys(self.routes, expected))
 
     def test_node_postgres_works_through_the_proxy(self):
-        packages = "pg@8.23", "pg-copy-streams@7", "pg-cursor@2.22"
-        fetched = run(
-            "bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, "pg", *packages, check=False
-        )
-        if fetched.returncode != 0:
-            self.skipTest("npm cannot fetch node-postgres")
+        modules = npm.fetch("pg", ["pg@8.23", "pg-copy-streams@7", "pg-cursor@2.22"]) / "node_modules"
 
         def work(route):
             url = "postgresql://{user}:{password}@{host}:{port}/{dbname}?sslmode={sslmode}".format(**route)
-            environment = {**os.environ, "NODE_PATH": str(BUILD / "pg/node_modules")}
+            environment = {**os.environ, "NODE_PATH": str(modules)}
             return json.loads(
                 run("node", WORKLOADS / "workload.cjs", url.replace("=require", "=no-verify"), env=environment).stdout
             )

@@ -43,16 +43,10 @@ func randomDuration(limit time.Duration) time.Duration {
 	return time.Duration(rand.Int63n(int64(limit)))
 }
 
-func spawn(group *sync.WaitGroup, run func()) {
-	group.Go(func() {
-		run()
-	})
-}
-
 func runConcurrently(n int, run func()) {
 	var group sync.WaitGroup
 	for range n {
-		spawn(&group, run)
+		group.Go(run)
 	}
 	group.Wait()
 }

@@ -35,7 +35,7 @@ type workload struct {
 }
 
 func (w *workload) startSession(a *agent) {
-	spawn(&w.sessions, func() { a.runSession(w) })
+	w.sessions.Go(func() { a.runSession(w) })
 }
 
 // read makes one attempt, and returns whether it was answered.
