@@ -211,6 +211,10 @@ static void on_core_response(struct core_call *call)
 {
     struct point_write *write = call->owner;
     write->is_last_use = write->kind == POINT_WRITE_USE && call->write.is_last_use;
+    /* The store has recorded the session's end under this key. It does not recognize the retry if a later instance of
+     * the point sends it, because the instance is part of the command. */
+    if (write->ends_session && call->error.code == LAPSE_ALREADY_EXISTS)
+        call->error = (struct lapse_error){.code = LAPSE_OK};
     edge_log_call(call, &call->error);
     release_slot(write, &call->error, call->revision);
     core_call_free(call);

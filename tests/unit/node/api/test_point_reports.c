@@ -146,6 +146,17 @@ Test(point_reports, an_unrecorded_session_is_counted_and_the_stream_continues)
     expect_not(f.ended);
 }
 
+Test(point_reports, an_end_that_an_earlier_instance_has_reported_counts_as_recorded)
+{
+    int64_t refused = read_metric("lapse_point_reports_refused_total");
+    register_and_admit();
+    (void)lapse_fail(&f.write, LAPSE_ALREADY_EXISTS, "this request_id was already used for a different command");
+    send_session_alone(false, 1);
+    expect_eq(read_metric("lapse_point_reports_refused_total"), refused);
+    send_session_alone(true, 2);
+    expect_eq(read_metric("lapse_point_reports_refused_total"), refused + 1, "a conflicting start is not recorded");
+}
+
 Test(point_reports, a_session_without_16_bytes_ends_the_stream)
 {
     register_and_admit();
