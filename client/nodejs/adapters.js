@@ -108,6 +108,8 @@ function trackReply(session, reply) {
   observeEnd(reply.raw, hasResponded.resolve);
   reply.send = (...args) => {
     hasResponded.resolve();
+    // The running handlers have passed the request on to Fastify, which may never end a disconnected response.
+    session[beginHandler](true)();
     return send.apply(reply, args);
   };
   // After a disconnect, Fastify 5 never settles the reply, so the handler would keep its session open permanently.

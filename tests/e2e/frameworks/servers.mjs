@@ -20,6 +20,8 @@ import { WebSocketServer } from "ws";
 
 import { connect, protectServer, sessionOf, trackFastify, trackSocketIo, trackWebSockets } from "@lapse/session";
 
+import { addReplyRoutes } from "./fastify_replies.mjs";
+
 const INTERVAL_MS = 100;
 
 // Runs an operation. `send` delivers data to the client, and `complete` completes the response.
@@ -75,21 +77,13 @@ async function serveFastify(framework, server) {
       run(framework, "callback", sessionOf(request), send).then(() => reply.raw.end());
       return reply;
     });
-    const download = (request, reply) => {
+    const download = async (request, reply) => {
       const stream = new PassThrough();
       stream.write("started");
       return reply.send(stream);
     };
-    const downloadAsync = async (request, reply) => download(request, reply);
-    plugin.get("/run/download", download);
-    plugin.get("/run/download-async", downloadAsync);
-    plugin.get("/run/download-detached", (request, reply) => void downloadAsync(request, reply));
-    plugin.get("/run/download-late", async (request, reply) => {
-      reply.raw.write("started");
-      await once(reply.raw, "close");
-      return reply.send(new Response("late"));
-    });
-    plugin.get("/run/download-hook", { preHandler: downloadAsync }, async () => fs.writeFileSync("handled", ""));
+    plugin.get("/run/download", { preHandler: download }, async () => fs.writeFileSync("handled", ""));
+    addReplyRoutes(plugin);
     plugin.get("/run/:operation", (request, reply) => runRequest(framework, request.raw, reply.hijack().raw));
   });
   await app.ready();

@@ -10,7 +10,7 @@ stream    sends "tick" until it is cancelled.
 ignore    ignores cancellation. It runs until the file "release" exists, and then creates FRAMEWORK.ignore.finished.
 continue  completes its response, and then behaves like "ignore". A Go handler completes its response only by returning.
 callback  behaves like "ignore", in a callback that completes Fastify's reply or in middleware of Socket.IO.
-download  sends a stream that never ends as Fastify's reply. Its variants differ in how and when they send it.
+download  sends a stream that never ends from a hook of Fastify. The handler after that hook would create "handled".
 delay     waits for "release" in middleware. The handler then creates FRAMEWORK.delay.finished.
 """
 
@@ -181,7 +181,8 @@ def install_packages():
     for source, target in ("client/nodejs", "node_modules/@lapse/session"), ("client/go", "go/src/lapse"):
         shutil.rmtree(WORK / target, ignore_errors=True)
         shutil.copytree(ROOT / source, WORK / target)
-    shutil.copy(HERE / "servers.mjs", WORK)
+    for module in HERE.glob("*.mjs"):
+        shutil.copy(module, WORK)
 
 
 @functools.cache
@@ -408,11 +409,24 @@ class Conformance(ClusterCase):
     def test_G5_callback_or_middleware_that_continues_is_an_exposure_until_it_finishes(self):
         self.assert_exposed_until_finished("callback", ["fastify", "socket-io"])
 
-    def test_G5_download_from_fastify_causes_no_exposure_after_a_revocation_or_a_disconnect(self):
+    def request_fastify_replies(self):
+        """Requests each route of fastify_replies.mjs as dev1, and reads nothing. Returns the connections."""
+        paths, started = (self.pod.directory / "replies").read_text().split(), self.pod.directory / "replies.started"
+        started.write_text("")
+        connections = [http.client.HTTPConnection("127.0.0.1", self.pod.ports["fastify"]) for _ in paths]
+        for connection, path in zip(connections, paths):
+            self.addCleanup(connection.close)
+            connection.request("GET", path, headers={"X-User": principal("dev1")})
+        eventually("all requests have started", lambda: sorted(started.read_text().split()) == sorted(paths))
+        return connections
+
+    def test_G5_no_reply_of_fastify_causes_an_exposure_after_a_revocation_or_a_disconnect(self):
         with self.assert_bystander_is_unharmed(["fastify"]):
-            for operation in "download", "download-async", "download-detached", "download-hook", "download-late":
-                self.start_operations("dev1", operation, ["fastify"])["fastify"].close()
-                self.start_operations("dev1", operation, ["fastify"])
+            for disconnects in True, False:
+                download = self.start_operations("dev1", "download", ["fastify"])["fastify"]
+                clients = download, *self.request_fastify_replies()
+                for client in clients if disconnects else ():
+                    client.close()
             self.assert_revocations_exit_with(0, ["fastify"])
         self.assertFalse((self.pod.directory / "handled").exists(), "a hook has responded, but its handler has run")
 
