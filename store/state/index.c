@@ -1,8 +1,6 @@
 /* Indexes: lists of the grants that have the same string in the same field. They are intrusive, doubly linked and in
  * revision order. A list exists while it has members, and a hash table finds it by (kind, string). */
 
-#include <stdlib.h>
-
 #include "base/check.h"
 #include "proto/grant/hash.h"
 #include "proto/grant/patterns.h"
@@ -43,7 +41,7 @@ void index_free(struct store *store)
     table_free(&store->lists);
     item_pool_free(&store->list_pool);
     sorted_list_free(&store->resources);
-    free(store->policy_lists);
+    sorted_list_free(&store->policies_in_use);
 }
 
 static uint32_t find_item(const struct store *store, uint32_t kind, string_id string)
@@ -58,20 +56,32 @@ static uint32_t find_item(const struct store *store, uint32_t kind, string_id st
     return 0;
 }
 
-struct resource_key {
+struct list_key {
     const struct store *store;
-    struct slice resource;
+    struct slice string;
 };
 
-static bool is_before_resource(uint64_t item, const void *arg)
+static bool is_list_before(uint64_t item, const void *arg)
 {
-    const struct resource_key *key = arg;
-    return slice_compare(store_string(key->store, list_at(key->store, (uint32_t)item)->string), key->resource) < 0;
+    const struct list_key *key = arg;
+    return slice_compare(store_string(key->store, list_at(key->store, (uint32_t)item)->string), key->string) < 0;
+}
+
+/* Returns the position of the first list in `order` whose string is not before `string`. */
+static uint32_t find_position(const struct store *store, const struct sorted_list *order, struct slice string)
+{
+    return sorted_list_lower_bound(order, is_list_before, &(struct list_key){store, string});
 }
 
 uint32_t index_resource_position(const struct store *store, struct slice resource)
 {
-    return sorted_list_lower_bound(&store->resources, is_before_resource, &(struct resource_key){store, resource});
+    return find_position(store, &store->resources, resource);
+}
+
+/* Returns the lists of one kind in the order of their strings, or NULL if the store keeps no such order. */
+static struct sorted_list *find_order(struct store *store, uint32_t kind)
+{
+    return kind == INDEX_RESOURCE ? &store->resources : kind == INDEX_POLICY ? &store->policies_in_use : NULL;
 }
 
 static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_id string)
@@ -81,12 +91,9 @@ static uint32_t find_or_create_list(struct store *store, uint32_t kind, string_i
         item = item_pool_acquire(&store->list_pool);
         *list_at(store, item) = (struct index_list){.string = string, .kind = kind};
         table_insert(&store->lists, item, hash_list(store, kind, string));
-        if (kind == INDEX_RESOURCE)
-            sorted_list_insert(&store->resources, index_resource_position(store, store_string(store, string)), item);
-        if (kind == INDEX_POLICY) {
-            ARRAY_GROW(store->policy_lists, store->n_policy_lists, store->policy_lists_capacity);
-            store->policy_lists[store->n_policy_lists++] = item;
-        }
+        struct sorted_list *order = find_order(store, kind);
+        if (order != NULL)
+            sorted_list_insert(order, find_position(store, order, store_string(store, string)), item);
     }
     return item;
 }
@@ -183,11 +190,9 @@ static void remove_from(struct store *store, uint32_t slot, uint32_t link_number
         node_at(store, next, link_of(store, kind, string, next))->prev = prev;
     if (--list->count > 0)
         return;
-    for (uint32_t i = 0; kind == INDEX_POLICY && i < store->n_policy_lists; i++)
-        if (store->policy_lists[i] == item)
-            store->policy_lists[i] = store->policy_lists[--store->n_policy_lists];
-    if (kind == INDEX_RESOURCE)
-        sorted_list_remove(&store->resources, index_resource_position(store, store_string(store, string)));
+    struct sorted_list *order = find_order(store, kind);
+    if (order != NULL)
+        sorted_list_remove(order, find_position(store, order, store_string(store, string)));
     table_remove(&store->lists, item, hash_list(store, kind, string));
     item_pool_release(&store->list_pool, item);
 }
@@ -220,15 +225,13 @@ struct index_list *index_subject_list(struct store *store, uint32_t slot)
 
 const struct index_list *index_policy_from(const struct store *store, struct slice policy, bool behind)
 {
-    const struct index_list *first = NULL;
-    for (uint32_t i = 0; i < store->n_policy_lists; i++) {
-        const struct index_list *list = list_at(store, store->policy_lists[i]);
-        const struct slice name = store_string(store, list->string);
-        if (slice_compare(name, policy) >= (behind ? 1 : 0) &&
-            (first == NULL || slice_compare(name, store_string(store, first->string)) < 0))
-            first = list;
+    const struct sorted_list *order = &store->policies_in_use;
+    for (uint32_t i = find_position(store, order, policy); i < order->n; i++) {
+        const struct index_list *list = list_at(store, (uint32_t)sorted_list_at(order, i));
+        if (!behind || !slice_equal(store_string(store, list->string), policy))
+            return list;
     }
-    return first;
+    return NULL;
 }
 
 static bool visit_list(const struct store *store, const struct index_list *list, uint32_t *budget,

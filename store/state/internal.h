@@ -139,9 +139,8 @@ struct store {
     struct table ids;
     struct table lists;
     struct item_pool list_pool;
-    struct sorted_list resources; /* Items of the INDEX_RESOURCE lists, sorted by resource. */
-    uint32_t *policy_lists;       /* Items of the INDEX_POLICY lists, in any order. */
-    uint32_t n_policy_lists, policy_lists_capacity;
+    struct sorted_list resources;       /* Items of the INDEX_RESOURCE lists, sorted by resource. */
+    struct sorted_list policies_in_use; /* Items of the INDEX_POLICY lists, sorted by name. */
     struct {
         bool has_work; /* The next ADVANCE has work to do. */
         uint32_t next; /* The next slot that the scan over all grants examines, or 0 if it must be looked up. */
