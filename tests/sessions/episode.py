@@ -478,8 +478,8 @@ class Episode:
                 self.failures.append(f"lapse {name} has exited with {code}, although it applies to {active}")
         elif not self.site.excuses_command(ending.began, returned):
             self.failures.append(f"lapse {name} has exited with {code}, although all agents were healthy")
-        elif barrier := re.search(r"lapse barrier (\d+)", output):
-            self.wait_for_barrier(ending, barrier[1])
+        elif "awaits confirmation" not in output:  # No barrier covers the grants of a hold.
+            self.wait_for_barriers(ending, re.findall(r"lapse barrier (\d+)", output))
         return ending, output
 
     def is_documented_rejection(self, output, code, ending):
@@ -498,17 +498,20 @@ class Episode:
         self.poll()
         return done, returned
 
-    def wait_for_barrier(self, ending, barrier):
-        """A failed barrier becomes ENFORCED when its exposures are resolved, which must then be true."""
-        if self.chance(0.6):
+    def wait_for_barriers(self, ending, barriers):
+        """A failed barrier becomes ENFORCED when its exposures are resolved, which must then be true. A change of roles
+        or of a policy can have several barriers."""
+        if not barriers or not self.chance(0.6):
+            return
+        for barrier in barriers:
             eventually(
                 f"barrier {barrier} is enforced",
                 lambda: not self.run_and_observe("barrier", barrier)[0].returncode,
                 0.2,
             )
-            ending.done = time.monotonic()
             self.note(f"lapse barrier {barrier} exits with 0")
-            self.poll()
+        ending.done = time.monotonic()
+        self.poll()
 
     def step_revoke(self, grant=None):
         """Usually revokes the grant of an open stream."""
