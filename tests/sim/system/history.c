@@ -335,6 +335,10 @@ void history_begin_epoch(uint64_t revision)
     history.epoch = 0;
     history.time_ms = 0;
     exposures_begin_epoch(revision);
+    /* The backup can contain the registration of an instance whose lease has expired later (G10). */
+    for (uint32_t i = history.n_expired_leases; i-- > 0;)
+        if (i < history.n_expired_leases)
+            forget_expiry_without_cache(history.expired_leases[i]);
     for (uint32_t i = 0; i < world.n_grants; i++) {
         world.grants[i]->is_from_old_epoch = true;
         world.grants[i]->ended_us = min_i64(world.grants[i]->ended_us, sim_now_us());

@@ -83,6 +83,7 @@ system_tests = {
   'sim of a session whose record a restore has lost': ['--seed', '2139746040'],
   'sim of a hung leader whose successor has restarted': ['--seed', '4090077007', '--with', 'swarm'],
   'sim of a last entry without an event': ['--seed', '3907339082', '--with', 'point-kill,deferred-sessions', short_runs],
+  'sim of a registration that a restore brings back': ['--seed', '250987578', '--with', 'restore,ageing', '--without', 'rollback,level-changes'],
   # One seed of these profiles costs as much as ten of the others, so their names exclude them from the runs with new seeds.
   'sim of G11 under load': ['--seeds', '5', '--with', 'sustained-load,distant-points'],
   'sim of G11 with large batches': ['--seeds', '4', '--with', 'large-batch,distant-points'],
