@@ -25,6 +25,8 @@
 /* libraft's limit on the entries in flight, set so high that it has no effect. libraft counts only entries, whereas
  * raft/replica/sender.c limits the bytes in flight. */
 #define INFLIGHT_ENTRIES_MAX (1u << 20)
+/* The ID of this node in libraft while it ignores configurations. No member has it, because node IDs have 63 bits. */
+#define NONMEMBER_ID UINT64_MAX
 
 struct consensus *consensus_new(const struct consensus_options *options, const struct consensus_effects *effects,
                                 void *arg)
@@ -136,7 +138,7 @@ const struct members *consensus_members(const struct consensus *core)
 bool consensus_is_member(const struct consensus *core, uint64_t id)
 {
     const struct raft_configuration *committed = &core->raft.configuration_committed;
-    for (unsigned i = 0; i < committed->n; i++)
+    for (unsigned i = 0; i < committed->n && core->raft.id != NONMEMBER_ID; i++)
         if (committed->servers[i].id == id)
             return true;
     return members_find(&core->members, id) != NULL;
@@ -222,6 +224,8 @@ static void send_message(struct consensus *core, const struct raft_message *from
 static void refresh_members(struct consensus *core, bool changed)
 {
     struct raft *raft = &core->raft;
+    if (raft->id == NONMEMBER_ID)
+        return;
     if (!changed && core->members_committed_index == raft->configuration_committed_index &&
         core->members_uncommitted_index == raft->configuration_uncommitted_index)
         return;
@@ -235,6 +239,17 @@ static void refresh_members(struct consensus *core, bool changed)
         CHECK(lapse_is_ok(result));
     }
     core->effects->members(core->arg);
+}
+
+void consensus_ignore_configurations(struct consensus *core)
+{
+    core->raft.id = NONMEMBER_ID;
+}
+
+void consensus_adopt_configuration(struct consensus *core)
+{
+    core->raft.id = core->options.node_id;
+    refresh_members(core, true);
 }
 
 /* Runs one step and carries out its update. Returns libraft's code, because some errors are expected. */
@@ -380,7 +395,7 @@ lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_
         return result;
     /* libraft: a sole voter elects itself without starting a new term. Entries of the old term that it never persisted
      * may have reached a non-voting member, which would then hold a different entry with the same index and term. */
-    if (consensus_is_sole_voter(&members, core->options.node_id)) {
+    if (consensus_is_sole_voter(&members, core->raft.id)) {
         state->term++;
         state->voted_for = core->options.node_id;
         consensus_persist_vote(core, state->term, state->voted_for);

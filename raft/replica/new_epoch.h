@@ -5,7 +5,12 @@
  *                                         +--> new cluster ID; then two entries: this node as the only voter,
  *   survivor's directory -----------------+    and BEGIN_EPOCH (store/cluster/epochs.c)
  *
- * The nodes of the previous cluster have a different cluster ID, so they and the new node reject each other. */
+ * The nodes of the previous cluster have a different cluster ID, so they and the new node reject each other.
+ *
+ * A node that joins the new cluster first receives the snapshot and the entries from before the epoch. Their
+ * configurations list the previous voters, whose IDs the new nodes usually have. Such nodes could elect a second leader
+ * among themselves, or reject the real leader. A node therefore ignores all configurations until it has reached the
+ * epoch that its cluster ID names. */
 #ifndef LAPSE_RAFT_REPLICA_NEW_EPOCH_H
 #define LAPSE_RAFT_REPLICA_NEW_EPOCH_H
 
@@ -46,5 +51,8 @@ void epoch_base_close(struct epoch_base *base);
  * failure or a crash. */
 lapse_result epoch_begin(struct epoch_base *base, const struct new_epoch *plan, char cluster[CLUSTER_ID_SIZE],
                          struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns the epoch that the cluster ID in `state` names, if neither the snapshot nor the log has the start of that
+ * epoch. Otherwise returns 0, as it does for a cluster that was never restored. */
+uint64_t epoch_find_missing(const struct log_state *state);
 
 #endif

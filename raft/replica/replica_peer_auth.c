@@ -102,7 +102,7 @@ void replica_set_configuration(struct replica *replica, struct blob *configurati
     replica->configuration_index = index;
     /* Once a listed node is a member, the configuration replaces the operator's list. Other listed nodes may have been
      * removed before this node joined, which a snapshot would not reveal. */
-    for (uint32_t i = 0; i < members.n; i++)
+    for (uint32_t i = 0; i < members.n && store_epoch(replica->store) >= replica->missing_epoch; i++)
         if (contains_node(&replica->joined, members.list[i].id))
             replica->joined.n = 0;
     blob_unref(old);

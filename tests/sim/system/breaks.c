@@ -12,6 +12,7 @@
 #include "node/leases/lease_node_internal.h"
 #include "node/shared/renewal_gate.h"
 #include "proto/model.h"
+#include "raft/replica/new_epoch.h"
 #include "raft/replica/replica.h"
 #include "store/changes/objects.h"
 #include "store/enforcement/exposure_evidence.h"
@@ -50,6 +51,11 @@ bool is_broken(enum planted_break asked)
 }
 
 /* --- Nodes -------------------------------------------------------------------------------------------------------- */
+
+WRAP(uint64_t, epoch_find_missing, (const struct log_state *state))
+{
+    return is_broken(BREAK_OLD_VOTER) ? 0 : __real_epoch_find_missing(state);
+}
 
 WRAP(bool, grpc_call_send, (struct grpc_call * call, struct blob *message))
 {

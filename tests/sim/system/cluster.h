@@ -25,6 +25,7 @@ struct cluster_node {
     uint32_t leader_boots;  /* The host's number of reboots when the node last learned of a leader. */
     bool may_be_removed;    /* An operator has requested its removal. */
     bool is_retired;        /* It is not started again, because it is not a member or has failed persistently. */
+    bool awaits_promotion;  /* It has joined a restored cluster, and no leader has made it a voter yet. */
     bool has_known_leader;  /* The latest process has learned of a leader since it started. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
 };

@@ -3,11 +3,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/api.h"
 #include "client/lib/guard/stream/guard_loop.h"
 #include "node/audit/audit_feed.h"
+#include "node/membership/membership.h"
 #include "node/points/leases.h"
 #include "proto/command/levels.h"
 #include "tests/sim/system/ageing.h"
@@ -295,19 +297,37 @@ static void allow_for_saved_clocks(void)
         world.grants[i]->deadline_us += late_us;
 }
 
+static struct cluster_node *find_current_node(void)
+{
+    struct cluster_node *node = cluster.nodes;
+    while (node->host != process_current()->host)
+        CHECK(++node < cluster.nodes + cluster.n_nodes);
+    return node;
+}
+
 WRAP(void, leases_on_leadership, (struct leases * leases, enum replica_state state, uint64_t leader, uint64_t term))
 {
     if (state == REPLICA_LEADER) {
         history.elected_us = sim_now_us();
         allow_for_saved_clocks();
     }
-    for (struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++) {
-        if (leader != 0 && node->host == process_current()->host) {
-            node->has_known_leader = true;
-            node->leader_boots = node->host->boots;
-        }
+    struct cluster_node *node = find_current_node();
+    if (leader != 0) {
+        node->has_known_leader = true;
+        node->leader_boots = node->host->boots;
     }
+    /* A second history needs several such nodes and further faults, so the first step towards it is reported. */
+    if (node->awaits_promotion && (state == REPLICA_CANDIDATE || state == REPLICA_LEADER))
+        oracle_report(ONE_HISTORY, "%s campaigns as a voter of the cluster before the restore", node->host->name);
     __real_leases_on_leadership(leases, state, leader, term);
+}
+
+WRAP(void, membership_record, (struct membership * membership, const struct replica_member *members, uint32_t n))
+{
+    for (uint32_t i = 0; i < n && !find_current_node()->awaits_promotion; i++)
+        if (members[i].role == REPLICA_VOTER)
+            cluster.nodes[members[i].id - 1].awaits_promotion = false;
+    __real_membership_record(membership, members, n);
 }
 
 int64_t history_elected_us(void)

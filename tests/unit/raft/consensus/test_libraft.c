@@ -303,6 +303,17 @@ static bool grants_a_vote(raft_term term, bool pre_vote)
     return update.messages.batch[0].request_vote_result.vote_granted;
 }
 
+Test(libraft, a_node_whose_id_is_replaced_neither_campaigns_nor_votes)
+{
+    start_core(3, 2);
+    raft.id = UINT64_MAX;
+    expect(time_out() == 0 && raft.state == RAFT_FOLLOWER);
+    expect(!grants_a_vote(2, false));
+    raft.id = 1;
+    expect(grants_a_vote(2, false));
+    teardown();
+}
+
 Test(libraft, a_follower_votes_once_its_leader_is_cleared)
 {
     start_core(3, 2);

@@ -1,5 +1,5 @@
 /* Tests that a backup captures the state at one moment despite concurrent writes, and does not disturb them.
- * Also tests restores that a power failure interrupts. */
+ * Also tests restores that a power failure interrupts, and the nodes that join a restored cluster. */
 
 #include "base/check.h"
 #include "raft/log/backup_file.h"
@@ -51,12 +51,17 @@ static struct taken *begin_backup(struct fixture_node *node, bool reads)
     return taken;
 }
 
-static void end_backup(struct taken *taken)
+static void free_backup(struct taken *taken)
 {
-    replica_backup_end(taken->node->replica, &taken->backup);
     taken->disk->ops->close(taken->disk, taken->file);
     virtual_disk_free(taken->disk);
     free(taken);
+}
+
+static void end_backup(struct taken *taken)
+{
+    replica_backup_end(taken->node->replica, &taken->backup);
+    free_backup(taken);
 }
 
 /* Checks that the backup restores to the state with this revision and digest. */
@@ -237,4 +242,104 @@ Test(replica_backup, a_restore_continues_no_interrupted_command_with_other_data)
     end_backup(older);
     end_backup(newer);
     fixture_free(fixture);
+}
+
+static void replace_disk(struct fixture_node *node)
+{
+    virtual_disk_free(node->disk);
+    *node = (struct fixture_node){.fixture = node->fixture, .id = node->id, .disk = virtual_disk_new()};
+    node->jobs_end = &node->jobs;
+}
+
+/* Continues a cluster of `voters` with node 3 as its only member, from a backup or from that node's log. The other
+ * nodes have empty disks and their previous IDs, and are stopped. */
+static struct fixture *continue_with_third_node(uint32_t voters, bool has_backup)
+{
+    struct fixture *fixture = fixture_new(3, voters);
+    struct fixture_node *third = &fixture->nodes[2];
+    struct log_identity identity;
+    uint64_t revision;
+    fixture_start_all(fixture);
+    struct taken *taken = take_backup(fixture, 1);
+    for (uint32_t i = 0; i < fixture->n; i++)
+        fixture_kill(&fixture->nodes[i]);
+    if (has_backup) {
+        replace_disk(third);
+        expect(lapse_is_ok(epoch_install(third->disk, third->id, taken->disk, "a.backup", NULL)));
+    }
+    expect(lapse_is_ok(recover(third->disk, &revision, NULL)));
+    expect(lapse_is_ok(log_read_identity(third->disk, &identity, NULL)));
+    for (struct fixture_node *node = fixture->nodes; node < third; node++) {
+        replace_disk(node);
+        identity.node_id = node->id;
+        expect(lapse_is_ok(log_format(node->disk, &identity, NULL, 0, NULL)));
+    }
+    free_backup(taken);
+    return fixture;
+}
+
+/* Adds the node, and crashes it and the leader after `n_jobs` of its disk jobs. Returns false if it has become a voter
+ * by then. */
+static bool interrupt_catch_up(struct fixture_node *leader, struct fixture_node *node, uint32_t n_jobs)
+{
+    fixture_start(leader);
+    fixture_start(node);
+    node->hold_disk = true;
+    fixture_run(node->fixture, 1000);
+    expect(lapse_is_ok(replica_add(leader->replica, node->id, node->id == 1 ? "n1:1" : "n2:1", NULL)));
+    fixture_run(node->fixture, 50);
+    expect(lapse_is_ok(replica_promote(leader->replica, node->id, NULL)));
+    for (uint32_t i = 0; i < n_jobs; i++) {
+        fixture_run(node->fixture, 50);
+        (void)fixture_do_job(node);
+    }
+    fixture_run(node->fixture, 50);
+    fixture_kill(leader);
+    fixture_kill(node);
+    node->hold_disk = false;
+    return leader->n_voters == 1;
+}
+
+/* Returns false if the catch-up needs at most `n_jobs` disk jobs. */
+static bool check_interrupted_joins(uint32_t voters, bool has_backup, uint32_t n_jobs)
+{
+    struct fixture *fixture = continue_with_third_node(voters, has_backup);
+    struct fixture_node *first = &fixture->nodes[0], *second = &fixture->nodes[1], *third = &fixture->nodes[2];
+    struct lapse_error error;
+    const bool is_interrupted = interrupt_catch_up(third, first, n_jobs) && interrupt_catch_up(third, second, n_jobs);
+    if (is_interrupted) {
+        fixture_start(first);
+        fixture_start(second);
+        fixture_run(fixture, 3000);
+        expect(first->led_term == 0 && second->led_term == 0, "a new node leads after %u jobs", n_jobs);
+
+        fixture_start(third);
+        for (struct fixture_node *node = first; node < third; node++) {
+            fixture_run(fixture, 3000);
+            expect(lapse_is_ok(replica_promote(third->replica, node->id, &error)), "%s", error.message);
+        }
+        fixture_run(fixture, 3000);
+        assert_equal_stores(fixture);
+        /* The new voters elect a leader, although one of them has restarted and has not applied its log. */
+        fixture_kill(third);
+        fixture_kill(second);
+        fixture_start(second);
+        (void)fixture_leader(fixture);
+    }
+    fixture_free(fixture);
+    return is_interrupted;
+}
+
+Test(replica_backup, G2_nodes_that_join_a_restored_cluster_never_act_as_its_previous_voters)
+{
+    const struct {
+        uint32_t voters;
+        bool has_backup;
+    } cases[] = {{3, true}, {1, true}, {3, false}};
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        uint32_t n_jobs = 0;
+        while (check_interrupted_joins(cases[i].voters, cases[i].has_backup, n_jobs))
+            n_jobs++;
+        expect_gt(n_jobs, 2);
+    }
 }
