@@ -97,8 +97,10 @@ static void dispatch_call(struct core_call *call)
     }
     /* A caller without a role may have a role assignment that this node has not applied yet, as is the case for all
      * assignments just after a restart. Check again after a quorum read, so that unauthorized callers cannot write to
-     * the log and authorized ones are not refused. The store checks the roles of every command again. */
-    bool has_no_role = !op->is_internal && core_call_roles(call) == 0;
+     * the log and authorized ones are not refused. The store checks the roles of every command again.
+     * Roles from before a restore do not count. */
+    bool has_no_role =
+        !op->is_internal && (core_call_roles(call) == 0 || replica_precedes_restore(call->context->replica));
     if (call->stale && op->stale && !has_no_role) {
         /* A node that started without its peers has no current cluster time, so use the time of the last applied
          * command. */

@@ -160,12 +160,14 @@ void directory_forget_peer(struct directory *directory, uint64_t id)
 
 bool directory_was_removed(const struct directory *directory, uint64_t id, uint64_t directory_id)
 {
-    const struct replica_member *members = NULL;
-    uint32_t n = replica_members(directory->context->replica, &members);
+    const struct core_context *context = directory->context;
     const struct directory_ids *ids = &directory->ids;
+    /* A configuration from before this node was added also lacks the nodes that were added in between. */
+    if (context_find_member(context, context->config.node_id) == NULL)
+        return false;
     for (uint32_t i = 0; i < ids->n; i++)
         if (ids->known[i].node == id && (directory_id == 0 || ids->known[i].id == directory_id))
-            return n > 0 && !ids->known[i].is_provisional && context_find_member(directory->context, id) == NULL;
+            return !ids->known[i].is_provisional && context_find_member(context, id) == NULL;
     return false;
 }
 

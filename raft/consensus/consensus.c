@@ -248,6 +248,8 @@ void consensus_ignore_configurations(struct consensus *core)
 
 void consensus_adopt_configuration(struct consensus *core)
 {
+    if (core->raft.id != NONMEMBER_ID)
+        return;
     core->raft.id = core->options.node_id;
     refresh_members(core, true);
 }

@@ -54,10 +54,10 @@ void consensus_free(struct consensus *core);
 lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_state *state,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Makes the node act as if its snapshot and its log had no configuration. It follows a leader, but has no members, and
- * neither votes nor campaigns. Call this before consensus_start. */
+/* Makes consensus ignore the configurations in the snapshot and the log. The node then follows a leader, but has no
+ * members, and neither votes nor campaigns. Call this before consensus_start. */
 void consensus_ignore_configurations(struct consensus *core);
-/* Reverses consensus_ignore_configurations, and reports the newest configuration through `effects->members`. */
+/* If configurations are ignored, adopts the newest one and reports it through `effects->members`. */
 void consensus_adopt_configuration(struct consensus *core);
 
 /* For all following functions, any failure that is not documented means that libraft's state is undefined and the node

@@ -51,8 +51,9 @@ void epoch_base_close(struct epoch_base *base);
  * failure or a crash. */
 lapse_result epoch_begin(struct epoch_base *base, const struct new_epoch *plan, char cluster[CLUSTER_ID_SIZE],
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* Returns the epoch that the cluster ID in `state` names, if neither the snapshot nor the log has the start of that
- * epoch. Otherwise returns 0, as it does for a cluster that was never restored. */
-uint64_t epoch_find_missing(const struct log_state *state);
+/* Returns the epoch that epoch_begin has put into a cluster ID, or 0 for a cluster that was never restored. */
+uint64_t epoch_of_cluster(const char *cluster);
+/* Returns whether the snapshot or the log contains the start of `epoch`. The result is always true for 0. */
+bool epoch_is_stored(const struct log_state *state, uint64_t epoch);
 
 #endif

@@ -92,6 +92,11 @@ struct slice replica_configuration(const struct replica *replica, uint64_t *inde
     return replica->configuration == NULL ? slice_of(NULL, 0) : blob_slice(replica->configuration);
 }
 
+bool replica_precedes_restore(const struct replica *replica)
+{
+    return store_epoch(replica->store) < replica->epoch;
+}
+
 void replica_set_configuration(struct replica *replica, struct blob *configuration, uint64_t index)
 {
     struct members members;
@@ -100,10 +105,15 @@ void replica_set_configuration(struct replica *replica, struct blob *configurati
     CHECK(lapse_is_ok(result)); /* Consensus accepts only valid configurations. */
     replica->configuration = blob_ref(configuration);
     replica->configuration_index = index;
-    /* Once a listed node is a member, the configuration replaces the operator's list. Other listed nodes may have been
-     * removed before this node joined, which a snapshot would not reveal. */
-    for (uint32_t i = 0; i < members.n && store_epoch(replica->store) >= replica->missing_epoch; i++)
+    blob_unref(old);
+    if (replica_precedes_restore(replica))
+        return;
+    consensus_adopt_configuration(replica->core);
+    /* A configuration with this node and a listed node replaces the operator's list. Other listed nodes may have been
+     * removed before this node joined, which a snapshot would not reveal. An earlier configuration may lack the
+     * leader. */
+    const bool is_member = members_find(&members, replica->options.node_id) != NULL;
+    for (uint32_t i = 0; i < members.n && is_member; i++)
         if (contains_node(&replica->joined, members.list[i].id))
             replica->joined.n = 0;
-    blob_unref(old);
 }

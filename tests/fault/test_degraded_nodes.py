@@ -3,7 +3,6 @@
 import contextlib
 import pathlib
 import re
-import socket
 import tempfile
 import threading
 import time
@@ -12,45 +11,12 @@ import unittest
 import pytest
 
 from tests.support.harness import BUILD, LARGE_WRITES, Cluster, eventually, free_ports, principal
+from tests.support.network import SlowLink
 
 pytestmark = pytest.mark.no_sanitizer
 
 HUNG_DISK = BUILD / "tests/fault/libhung-disk.so"
 FAULTY = 3  # The ID of the node that has the faults.
-
-
-class Link:
-    """Forwards the connections to a node's peer port at a limited rate, and counts the bytes towards the node."""
-
-    def __init__(self, port, target_port):
-        self.bytes_per_second, self.carried, self.target_port = float("inf"), 0, target_port
-        self.listener = socket.create_server(("127.0.0.1", port))
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
-
-    def serve(self, outside):
-        with outside, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.target_port)) as node:
-            threading.Thread(target=self.forward, args=(node, outside, False), daemon=True).start()
-            self.forward(outside, node, True)
-
-    def forward(self, source, target, is_limited):
-        with contextlib.suppress(OSError):
-            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(16384):
-                if is_limited:
-                    self.carried += len(data)
-                    time.sleep(len(data) / self.bytes_per_second)
-                target.sendall(data)
-        with contextlib.suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
-
-    def close(self):
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
 
 
 @contextlib.contextmanager
@@ -96,7 +62,7 @@ class DegradedNodes(unittest.TestCase):
             },
         )
         self.healthy, self.faulty = cluster.nodes[0], cluster.nodes[FAULTY - 1]
-        self.link = self.enterContext(contextlib.closing(Link(self.faulty.peer_port, hidden_port)))
+        self.link = self.enterContext(contextlib.closing(SlowLink(self.faulty.peer_port, hidden_port)))
         self.cluster = self.enterContext(cluster)
         if cluster.leader() is self.faulty:
             cluster.output("operator", "cluster", "transfer", self.healthy.id)

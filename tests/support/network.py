@@ -9,6 +9,7 @@ import contextlib
 import ctypes
 import fcntl
 import os
+import socket
 import struct
 import subprocess
 import threading
@@ -55,6 +56,40 @@ def add_distant_address(delay_s):
 
     for work in (receive, deliver):
         threading.Thread(target=work, daemon=True).start()
+
+
+class SlowLink:
+    """Forwards the connections to a node's peer port at a limited rate, and counts the bytes towards the node."""
+
+    def __init__(self, port, target_port):
+        self.bytes_per_second, self.carried, self.target_port = float("inf"), 0, target_port
+        self.listener = socket.create_server(("127.0.0.1", port))
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
+
+    def serve(self, outside):
+        with outside, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.target_port)) as node:
+            threading.Thread(target=self.forward, args=(node, outside, False), daemon=True).start()
+            self.forward(outside, node, True)
+
+    def forward(self, source, target, is_limited):
+        with contextlib.suppress(OSError):
+            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := source.recv(16384):
+                if is_limited:
+                    self.carried += len(data)
+                    time.sleep(len(data) / self.bytes_per_second)
+                target.sendall(data)
+        with contextlib.suppress(OSError):
+            target.shutdown(socket.SHUT_RDWR)
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
 
 
 class Host:

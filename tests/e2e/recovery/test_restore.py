@@ -146,6 +146,22 @@ class Restore(unittest.TestCase):
             eventually("the old node is rejected", lambda: "belongs to cluster" in old.log())
             self.check(cluster, second, True)
             old.kill()
+
+            # Without a leader, a restarted node has applied only the backup, in which the grant is active.
+            def read_stale():
+                try:
+                    request = messages("grants").GetRequest(grant_id=grant.id)
+                    stub = cluster.stub("operator", "Grants", second)
+                    return stub.Get(request, metadata=[("lapse-stale", "1")], timeout=10).grant.state
+                except grpc.RpcError as error:
+                    cluster.renew("operator", second)
+                    return "no leader yet" in error.details() and error.code()
+
+            self.assertEqual(read_stale(), messages("grant").REVOKED)
+            for node in first, second:
+                node.kill()
+            second.launch()
+            self.assertEqual(eventually("node 2 responds", read_stale), grpc.StatusCode.UNAVAILABLE)
             second.kill()
 
     def test_G10_restorable_from_one_survivor(self):

@@ -52,9 +52,9 @@ bool is_broken(enum planted_break asked)
 
 /* --- Nodes -------------------------------------------------------------------------------------------------------- */
 
-WRAP(uint64_t, epoch_find_missing, (const struct log_state *state))
+WRAP(bool, epoch_is_stored, (const struct log_state *state, uint64_t epoch))
 {
-    return is_broken(BREAK_OLD_VOTER) ? 0 : __real_epoch_find_missing(state);
+    return is_broken(BREAK_OLD_VOTER) || __real_epoch_is_stored(state, epoch);
 }
 
 WRAP(bool, grpc_call_send, (struct grpc_call * call, struct blob *message))
