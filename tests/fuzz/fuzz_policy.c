@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/policy/admin_roles.h"
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -50,6 +51,18 @@ static struct grant terms_for(const struct policy_rule *rule)
     return terms;
 }
 
+/* Checks that policy_still_allows agrees with a new decision, to which this test applies no usage limits. An existing
+ * grant needs no login, its groups are unknown, and the special conditions of a role are not checked again. */
+static void check_existing_grant(const struct policy *policy, struct policy_request request, bool is_allowed)
+{
+    struct policy_decision decision;
+    const bool is_kept = policy_still_allows(policy, request.terms);
+    CHECK(is_kept || !is_allowed);
+    request.long_ago = true;
+    CHECK(is_kept == lapse_is_ok(policy_decide(&policy, 1, &request, NULL, &decision, NULL)) ||
+          admin_role_of_resource(request.terms->resource) != 0);
+}
+
 static void check_rule(const struct policy *policy, const struct policy_rule *rule)
 {
     struct grant terms = terms_for(rule);
@@ -58,8 +71,9 @@ static void check_rule(const struct policy *policy, const struct policy_rule *ru
     struct lapse_error error = {0};
     lapse_result result = policy_decide(&policy, 1, &request, NULL, &decision, &error);
     terms.requester = request.requester;
-    /* policy_still_allows must agree with a new decision, because this test applies no usage limits to the decision. */
-    CHECK(policy_still_allows(policy, &terms) == lapse_is_ok(result));
+    if (lapse_is_ok(result))
+        policy_fill_responsible(decision.rule, &request, &terms);
+    check_existing_grant(policy, request, lapse_is_ok(result));
     CHECK((decision.rule != NULL) == lapse_is_ok(result) && error.code == result.code);
     CHECK(decision.rule == NULL || (!decision.rule->deny && !decision.needs_manual_approval));
     /* A request that is built from a deny rule must be denied. */
