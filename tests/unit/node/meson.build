@@ -63,7 +63,7 @@ unit_programs += {
     [node_dep, declare_dependency(link_args: '-Wl,--wrap=replica_store,--wrap=node_clock_time_ms')], '-Wno-unused-parameter'],
   'dispatch': [files('calls/test_dispatch.c') + store_fixture,
     [node_dep, declare_dependency(link_args: ['-Wl,--wrap=clock_boot_us,--wrap=replica_store,--wrap=replica_read',
-      '-Wl,--wrap=uses_count,--wrap=denials_count_check,--wrap=denials_count_call'])], '-Wno-unused-parameter'],
+      '-Wl,--wrap=replica_precedes_restore,--wrap=uses_count,--wrap=denials_count_check,--wrap=denials_count_call'])], '-Wno-unused-parameter'],
   'barrier-wait': [files(
     '../../../node/handlers/barrier_wait.c',
     '../../../node/handlers/barrier_response.c',

@@ -31,6 +31,11 @@ WRAP(const struct store *, replica_store, (const struct replica *replica))
     return store;
 }
 
+WRAP(bool, replica_precedes_restore, (const struct replica *replica))
+{
+    return false;
+}
+
 WRAP(void, replica_read, (struct replica * replica, struct replica_read *read, int64_t timeout_ms))
 {
     read_timeout_ms = timeout_ms;
