@@ -249,18 +249,18 @@ static void record_event(const struct store_event *event, int64_t now_ms)
     }
 }
 
-static const struct core_context *find_current_context(void)
+static struct cluster_node *find_current_node(void)
 {
-    const struct cluster_node *node = cluster.nodes;
+    struct cluster_node *node = cluster.nodes;
     while (node->host != process_current()->host)
-        node++;
-    return node->context;
+        CHECK(++node < cluster.nodes + cluster.n_nodes);
+    return node;
 }
 
 WRAP(void, audit_feed_on_event, (struct audit_feed * feed, const struct store_event *event, struct blob *watched))
 {
     __real_audit_feed_on_event(feed, event, watched);
-    const struct core_context *context = find_current_context();
+    const struct core_context *context = find_current_node()->context;
     if (history.is_frozen)
         return;
     history.epoch = store_epoch(context_store(context));
@@ -295,14 +295,6 @@ static void allow_for_saved_clocks(void)
     const int64_t late_us = drift_us + (rebooted >= cluster.quorum ? unrecorded_offset_us : 0);
     for (uint32_t i = 0; i < world.n_grants; i++)
         world.grants[i]->deadline_us += late_us;
-}
-
-static struct cluster_node *find_current_node(void)
-{
-    struct cluster_node *node = cluster.nodes;
-    while (node->host != process_current()->host)
-        CHECK(++node < cluster.nodes + cluster.n_nodes);
-    return node;
 }
 
 WRAP(void, leases_on_leadership, (struct leases * leases, enum replica_state state, uint64_t leader, uint64_t term))
