@@ -400,17 +400,43 @@ Test(audit, a_last_record_that_was_changed_is_found_by_the_stores_head)
     expect_repaired(3000, "UPDATE records SET hash = zeroblob(32) WHERE revision = 3000");
 }
 
-Test(audit, a_file_that_is_not_a_database_is_quarantined)
+/* Starts a node after `program` has created something at the path of its catalog, which is the last argument. */
+static struct audit_world *start_with_catalog(const char *program)
 {
     struct audit_world *world = world_with(10);
     char command[256];
-    (void)snprintf(command, sizeof command, "mkdir %s/audit && head -c 20000 /dev/urandom > %s/audit/catalog.db",
-                   world->nodes[0].dir, world->nodes[0].dir);
+    (void)snprintf(command, sizeof command, "cd %s && mkdir audit && cd audit && %s catalog.db", world->nodes[0].dir,
+                   program);
     CHECK(system(command) == 0);
     audit_node_start(world, 0, 0);
     audit_node_deliver(&world->nodes[0], 10);
-    WAIT_UNTIL(has_all(&world->nodes[0], 10));
-    expect_eq(count_aside(&world->nodes[0]), 1);
+    return world;
+}
+
+Test(audit, a_catalog_that_is_not_a_database_is_quarantined)
+{
+    const char *const programs[] = {"head -c 20000 /dev/urandom >", "mkdir"};
+    for (size_t i = 0; i < ARRAY_LEN(programs); i++) {
+        struct audit_world *world = start_with_catalog(programs[i]);
+        WAIT_UNTIL(has_all(&world->nodes[0], 10));
+        expect_eq(count_aside(&world->nodes[0]), 1, "%s", programs[i]);
+        audit_world_free(world);
+    }
+}
+
+/* A link to itself is an error that the writer does not repair. */
+Test(audit, the_writer_retries_while_it_cannot_open_the_catalog)
+{
+    struct audit_world *world = start_with_catalog("ln -s catalog.db");
+    struct audit_node *node = &world->nodes[0];
+    char path[128];
+    WAIT_UNTIL(audit_now(node).is_stuck);
+    expect_eq(audit_now(node).newest, 0u);
+    expect(!audit_is_durable(node->audit, 10), "the log must not be dropped");
+    (void)snprintf(path, sizeof path, "%s/audit/catalog.db", node->dir);
+    expect_eq(unlink(path), 0);
+    WAIT_UNTIL(has_all(node, 10));
+    expect_eq(count_aside(node), 0);
     audit_world_free(world);
 }
 

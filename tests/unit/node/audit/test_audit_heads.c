@@ -1,8 +1,6 @@
 /* Tests of the audit database's signed heads and its signing key. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -261,19 +259,3 @@ Test(audit, a_rolled_back_file_is_filled_again)
 
 /* A directory occupies the database file's path. The node still accepts events, and writes them once the directory is
  * removed. */
-Test(audit, recovers_after_a_directory_blocked_the_path_of_the_file)
-{
-    struct audit_world *world = world_with(100);
-    char path[128];
-    (void)snprintf(path, sizeof path, "%s/audit", world->nodes[0].dir);
-    expect_eq(mkdir(path, 0700), 0);
-    (void)snprintf(path, sizeof path, "%s/audit/catalog.db", world->nodes[0].dir);
-    expect_eq(mkdir(path, 0700), 0);
-    audit_node_start(world, 0, 0);
-    audit_node_deliver(&world->nodes[0], 100);
-    expect_eq(audit_now(&world->nodes[0]).newest, 0u);
-    expect(!audit_is_durable(world->nodes[0].audit, 100), "the log must not be dropped");
-    expect_eq(rmdir(path), 0);
-    WAIT_UNTIL(has_all(&world->nodes[0], 100));
-    audit_world_free(world);
-}
