@@ -51,6 +51,21 @@ static struct raft_server *find_own_server(struct consensus *core)
     return NULL;
 }
 
+/* libraft: restarts the election timer whenever it grants a vote, also for a repeated request. A candidate that
+ * receives nothing repeats its request indefinitely, and would prevent its voters from starting another election. */
+static lapse_result deliver_vote_request(struct consensus *core, int64_t now_ms, struct raft_message *request,
+                                         struct lapse_error *error)
+{
+    struct raft *raft = &core->raft;
+    struct raft_update update;
+    const raft_time timer_start = raft->election_timer_start;
+    const bool is_repeated = request->request_vote.term == raft->current_term && request->server_id == raft->voted_for;
+    lapse_result result = consensus_deliver(core, now_ms, request, &update, "a vote request", error);
+    if (is_repeated)
+        raft->election_timer_start = timer_start;
+    return result;
+}
+
 static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms, uint64_t from,
                                          const struct message *message, struct lapse_error *error)
 {
@@ -69,7 +84,6 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
     /* Only a voter may depose a leader. A removed node may not. */
     const struct replica_member *member = members_find(&core->members, from);
     bool may_disrupt = member != NULL && member->role == REPLICA_VOTER;
-    struct raft_update update;
     struct raft_message request = {
         .type = RAFT_REQUEST_VOTE,
         .server_id = from,
@@ -85,7 +99,7 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
      * without consulting its configuration (Ongaro's dissertation, section 4.1). */
     struct raft_server *self = find_own_server(core);
     if (self == NULL)
-        return consensus_deliver(core, now_ms, &request, &update, "a vote request", error);
+        return deliver_vote_request(core, now_ms, &request, error);
     const int role = self->role;
     /* libraft: refuses votes while it has a leader, and a non-voter keeps its leader after the election timeout. A
      * request for a later term proves that its sender is no longer the leader of the current term. */
@@ -93,7 +107,7 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
         !consensus_installing(core))
         consensus_forget_leader(core);
     self->role = RAFT_VOTER;
-    lapse_result result = consensus_deliver(core, now_ms, &request, &update, "a vote request", error);
+    lapse_result result = deliver_vote_request(core, now_ms, &request, error);
     self->role = role;
     return result;
 }

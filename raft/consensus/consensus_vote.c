@@ -5,7 +5,7 @@
  *      ^                           | '--timeout: the request is repeated in the same term
  *      '---------------------------'    timeout after a majority has responded
  *
- * - A node's election timer starts when its own vote is durable.
+ * - A node's election timer starts when its own vote is durable. A repeated request does not restart it.
  * - A candidate leaves its term only after a majority has responded, and then begins with a pre-vote. libraft alone
  *   would start a new term at each timeout, and add another write to the queues of the slow disks.
  * - A node that is casting a vote ignores pre-vote requests, which would start a competing election.

@@ -71,6 +71,7 @@ test('sim reads of a minority', sim_exe, args: ['--profile', 'splits', '--seeds'
 test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite: 'sim', timeout: sim_timeout_s)
 test('sim the preferred node leads', sim_exe, args: ['--profile', 'preferred', '--seeds', '2'], suite: 'sim', timeout: sim_timeout_s)
 test('sim of a login just before a restore', sim_exe, args: ['--profile', 'logins', '--seed', '745160933'], suite: 'sim', timeout: sim_timeout_s)
+test('sim of a candidate that only sends', sim_exe, args: ['--profile', 'storage', '--seed', '1275685062'], suite: 'sim', timeout: sim_timeout_s)
 test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite: 'sim', timeout: sim_timeout_s)
 
 # Tests of the oracle, which must detect each planted defect: name -> [profile, a part of the violation's message].

@@ -30,6 +30,7 @@ struct fixture_node {
     const struct clock_memory *clock; /* Clock state from an earlier process in this boot, or NULL after a reboot. */
     bool cut_off;                     /* The node neither sends nor receives frames. */
     bool is_mute;                     /* The node receives frames, but its own frames are lost. */
+    bool is_deaf;                     /* The node sends frames, but the frames for it are lost. */
     uint64_t unreachable_id;          /* The frames between the node and this other node are lost. */
     bool is_paused;                   /* The node does not run. Frames for it wait until it runs again. */
     bool hold_disk;

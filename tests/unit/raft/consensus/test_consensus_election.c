@@ -255,3 +255,47 @@ Test(election, a_candidate_repeats_a_lost_request_in_the_same_term)
     expect_eq(fixture_status(candidate).term, term + 1);
     fixture_free(fixture);
 }
+
+enum link_fault { ONLY_SENDS, ONLY_RECEIVES, CUT_OFF };
+
+/* Transfers leadership to a node whose links fail `after_ms` later, and expects that the other nodes commit a write.
+ * A minority is cut off until then, so that its logs are too short to win an election. */
+static void fail_links_during_election(uint32_t n, uint64_t seed, enum link_fault fault, int64_t after_ms)
+{
+    struct fixture *fixture = fixture_new(n, n);
+    fixture->way_us = 1000;
+    fixture->options.seed = seed;
+    fixture_start_all(fixture);
+    struct fixture_node *old = fixture_leader(fixture), *candidate = fixture_follower(fixture);
+    fixture_run(fixture, 100);
+    for (uint32_t i = 0, n_cut_off = 0; i < n; i++) {
+        struct fixture_node *node = &fixture->nodes[i];
+        node->sync_us = 1000;
+        node->cut_off = node != old && node != candidate && n_cut_off++ < n / 2;
+    }
+    fixture_fill(old, 1, 2);
+    expect(lapse_is_ok(replica_transfer(old->replica, candidate->id, NULL)));
+    fixture_run(fixture, after_ms);
+    candidate->is_deaf = fault != ONLY_RECEIVES;
+    candidate->is_mute = fault != ONLY_SENDS;
+    for (uint32_t i = 0; i < n; i++)
+        fixture->nodes[i].cut_off = false;
+
+    struct fixture_write write;
+    fixture_write(old, &write, 1, 1, 3000);
+    while (!write.done)
+        fixture_run(fixture, 1);
+    expect_eq(write.outcome.error.code, LAPSE_OK, "%u nodes, seed %d, fault %d after %d ms", n, (int)seed, fault,
+              (int)after_ms);
+    fixture_free(fixture);
+}
+
+/* The seed determines the order of the nodes' election timeouts. */
+Test(election, G11_a_majority_recovers_whenever_the_links_of_a_candidate_fail)
+{
+    for (uint32_t n = 3; n <= 5; n += 2)
+        for (uint64_t seed = 1; seed <= 5; seed++)
+            for (enum link_fault fault = ONLY_SENDS; fault <= CUT_OFF; fault++)
+                for (int64_t after_ms = 0; after_ms <= 12; after_ms++)
+                    fail_links_during_election(n, seed, fault, after_ms);
+}
