@@ -1,6 +1,5 @@
 #include <netinet/in.h>
 #include <stdio.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "net/http1/http1_server.h"
@@ -14,14 +13,15 @@ struct fixture {
     int client;
     sem_t suspended;
     struct MHD_Connection *connection;
-    long n_sleeps; /* How often the server's thread has slept while the request was suspended. */
+    unsigned n_turns; /* Number of iterations of the server's loop since the request was suspended. */
 };
 
-static long count_sleeps(void)
+static int count_turn(void *arg, bool *is_paused)
 {
-    struct rusage usage;
-    (void)getrusage(RUSAGE_THREAD, &usage);
-    return usage.ru_nvcsw;
+    struct fixture *fixture = arg;
+    (void)is_paused;
+    fixture->n_turns += fixture->connection != NULL;
+    return -1;
 }
 
 /* Suspends the request, and responds when it is resumed. */
@@ -30,12 +30,9 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
 {
     struct fixture *fixture = arg;
     (void)url, (void)method, (void)version, (void)data, (void)len, (void)state;
-    if (fixture->connection != NULL) {
-        fixture->n_sleeps += count_sleeps();
+    if (fixture->connection != NULL)
         return http1_respond(connection, MHD_HTTP_OK, HTTP1_TEXT, NULL, 0, slice_str("resumed"));
-    }
     fixture->connection = connection;
-    fixture->n_sleeps = -count_sleeps();
     MHD_suspend_connection(connection);
     (void)sem_post(&fixture->suspended);
     return MHD_YES;
@@ -45,6 +42,7 @@ static void open_fixture(struct fixture *fixture, unsigned idle_s)
 {
     const struct http1_options options = {.thread = "http",
                                           .on_request = on_request,
+                                          .on_turn = count_turn,
                                           .arg = fixture,
                                           .connections = 8,
                                           .idle_s = idle_s,
@@ -82,7 +80,7 @@ Test(http1_server, the_thread_sleeps_until_a_connection_is_resumed)
     expect_eq(recv(fixture.client, status, sizeof status, MSG_WAITALL), (ssize_t)sizeof status);
     expect(slice_equal(slice_of(status, sizeof status), slice_str("HTTP/1.1 200")));
     close_fixture(&fixture);
-    expect(fixture.n_sleeps < 10);
+    expect(fixture.n_turns < 10, "%u turns", fixture.n_turns);
 }
 
 Test(http1_server, the_thread_wakes_up_to_close_an_idle_connection)
