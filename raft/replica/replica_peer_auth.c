@@ -20,6 +20,13 @@ static bool contains_node(const struct replica_node_list *naming, uint64_t id)
     return false;
 }
 
+static void delete_node(struct replica_node_list *naming, uint64_t id)
+{
+    for (uint32_t i = 0; i < naming->n; i++)
+        if (naming->ids[i] == id)
+            naming->ids[i] = naming->ids[--naming->n];
+}
+
 /* Returns true if the configurations that node `id` reports are trusted, because it is a member or the operator has
  * listed it. Any other node could falsely report itself as a member. */
 static bool is_known(const struct replica *replica, uint64_t id)
@@ -77,13 +84,10 @@ bool replica_record_reported_members(struct replica *replica, uint64_t by, uint6
  * after their removal. */
 void replica_join(struct replica *replica, const struct members *members)
 {
-    struct replica_node_list *joined = &replica->joined;
-    set_naming(joined, replica->options.node_id, 0, members);
-    for (uint32_t i = 0; i < joined->n;)
-        if (consensus_is_member(replica->core, joined->ids[i]))
-            joined->ids[i] = joined->ids[--joined->n];
-        else
-            i++;
+    set_naming(&replica->joined, replica->options.node_id, 0, members);
+    for (uint32_t i = 0; i < members->n; i++)
+        if (consensus_is_member(replica->core, members->list[i].id))
+            delete_node(&replica->joined, members->list[i].id);
 }
 
 struct slice replica_configuration(const struct replica *replica, uint64_t *index)
@@ -97,14 +101,34 @@ bool replica_precedes_restore(const struct replica *replica)
     return store_epoch(replica->store) < replica->epoch;
 }
 
-void replica_set_configuration(struct replica *replica, struct blob *configuration, uint64_t index)
+static struct members decode_configuration(const struct blob *configuration)
 {
     struct members members;
-    struct blob *old = replica->configuration;
     lapse_result result = members_decode(blob_slice(configuration), &members, NULL);
     CHECK(lapse_is_ok(result)); /* Consensus accepts only valid configurations. */
+    return members;
+}
+
+/* Deletes the nodes that `members` has removed from the operator's list. A restore removes nodes whose IDs may be
+ * reused, so a configuration of an earlier epoch is not compared. */
+static void unlist_removed_nodes(struct replica *replica, const struct members *members)
+{
+    if (replica->configuration == NULL || replica->configuration_epoch < replica->epoch)
+        return;
+    const struct members previous = decode_configuration(replica->configuration);
+    for (uint32_t i = 0; i < previous.n; i++)
+        if (members_find(members, previous.list[i].id) == NULL)
+            delete_node(&replica->joined, previous.list[i].id);
+}
+
+void replica_set_configuration(struct replica *replica, struct blob *configuration, uint64_t index)
+{
+    const struct members members = decode_configuration(configuration);
+    struct blob *old = replica->configuration;
+    unlist_removed_nodes(replica, &members);
     replica->configuration = blob_ref(configuration);
     replica->configuration_index = index;
+    replica->configuration_epoch = store_epoch(replica->store);
     blob_unref(old);
     if (replica_precedes_restore(replica))
         return;

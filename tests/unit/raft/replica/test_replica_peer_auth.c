@@ -368,6 +368,28 @@ Test(replica, the_configured_peers_are_dropped_when_one_of_them_reports_the_memb
     fixture_free(fixture);
 }
 
+Test(replica, a_configured_peer_that_was_removed_before_this_node_was_added_is_rejected)
+{
+    struct fixture *fixture = three_of_four();
+    struct fixture_node *leader = fixture_leader(fixture), *removed = fixture_follower(fixture);
+    struct fixture_node *newcomer = &fixture->nodes[3];
+    const struct members joined = single_member(removed->id);
+    struct lapse_error error;
+    fixture_start(newcomer);
+    replica_join(newcomer->replica, &joined);
+    expect(tells_of(newcomer->replica, removed->id, leader->id));
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_remove(leader->replica, removed->id, &error)), "%s", error.message);
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_add(leader->replica, newcomer->id, "n4:1", &error)), "%s", error.message);
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_promote(leader->replica, newcomer->id, &error)), "%s", error.message);
+    fixture_run(fixture, 1000);
+    expect_eq(newcomer->n_voters, 3);
+    expect_not(replica_accepts_peer(newcomer->replica, removed->id));
+    fixture_free(fixture);
+}
+
 static void forward_by_hand(struct fixture_node *leader, uint64_t from, const struct command *command)
 {
     struct buf bytes, commands;
