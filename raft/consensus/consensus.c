@@ -202,11 +202,8 @@ static void send_message(struct consensus *core, const struct raft_message *from
     else if (!is_redundant_response(core, from)) {
         consensus_translate(from, &message);
         core->effects->send(core->arg, from->server_id, &message);
-        /* After granting a vote, give that candidate time to win before this node starts its own election
-         * (consensus_early_election.c). */
-        if (message.type == MESSAGE_VOTE && message.vote.granted && core->early.until_ms != 0 &&
-            core->raft.state != RAFT_LEADER)
-            core->raft.election_timer_start = core->raft.now;
+        if (message.type == MESSAGE_VOTE && message.vote.pre_vote && message.vote.granted)
+            consensus_early_restart_delay(core, from->server_id, message.vote.term);
         if (message.type == MESSAGE_VOTE && message.vote.pre_vote && !message.vote.granted)
             consensus_early_skip_delay(core, from->server_id);
         if (message.type == MESSAGE_VOTE_REQUEST && message.vote_request.pre_vote) {
@@ -434,13 +431,17 @@ static void raise_term_of_sole_voter(struct consensus *core)
 
 /* libraft counts a pause of this process as silence of the other nodes, so a leader would step down, and a follower
  * would campaign, before it has read the frames that arrived meanwhile. After a pause, a third of the election timeout
- * therefore remains. A node with a leader ticks at least twice per election timeout, so a longer gap is a pause. */
+ * therefore remains. A node with a leader ticks at least twice per election timeout, so a longer gap is a pause.
+ * Each timeout is extended only once, or a slow leader that receives nothing would never step down. */
 static void allow_for_pause(struct consensus *core, int64_t now_ms)
 {
     const int64_t elapsed_ms_max = core->raft.election_timeout * 2 / 3;
+    const int64_t start_ms = (int64_t)core->raft.election_timer_start;
     if (now_ms - core->ticked_ms > elapsed_ms_max && consensus_leader(core) != 0 &&
-        now_ms - (int64_t)core->raft.election_timer_start > elapsed_ms_max)
-        core->raft.election_timer_start = (raft_time)(now_ms - elapsed_ms_max);
+        now_ms - start_ms > elapsed_ms_max && start_ms != core->extended_start_ms) {
+        core->extended_start_ms = now_ms - elapsed_ms_max;
+        core->raft.election_timer_start = (raft_time)core->extended_start_ms;
+    }
     core->ticked_ms = now_ms;
 }
 

@@ -144,6 +144,17 @@ void consensus_early_skip_delay(struct consensus *core, uint64_t candidate)
     set_timeout(core, early->delay_ms);
 }
 
+void consensus_early_restart_delay(struct consensus *core, uint64_t candidate, uint64_t term)
+{
+    struct early_election *early = &core->early;
+    if (early->until_ms == 0 || core->raft.state == RAFT_LEADER ||
+        (candidate == early->granted_id && term == early->granted_term))
+        return;
+    early->granted_id = candidate;
+    early->granted_term = term;
+    core->raft.election_timer_start = core->raft.now;
+}
+
 /* --- Evaluating a hint -------------------------------------------------------------------------------------------- */
 
 static void evaluate_hint(struct consensus *core, int64_t now_ms)

@@ -31,6 +31,8 @@ struct early_election {
     int64_t pre_vote_ms;  /* Time at which this node last requested pre-votes. */
     bool begun;           /* This node has become a candidate since the hint. */
     enum early_hint hint; /* The latest accepted hint. */
+    /* The candidate and the term of the latest granted pre-vote that has restarted the election timer. */
+    uint64_t granted_id, granted_term;
     /* The latest pre-vote request that arrived while this node still had a leader. `from` is 0 if there is none. */
     struct {
         uint64_t from;
@@ -107,6 +109,7 @@ struct consensus {
     uint64_t commit;
     int64_t quiet_until_ms;
     int64_t ticked_ms;         /* Time of the latest consensus_tick. */
+    int64_t extended_start_ms; /* Start of the election timer after its latest extension for a pause. */
     uint64_t led_term, led_by; /* The latest term in which a leader sent entries, and that leader. */
     int64_t responded_ms;      /* Time at which this node last sent an APPEND_RESULT. */
     /* The index and the term of that response. The term is 0 if there is none, or if it was a rejection. */
@@ -160,6 +163,9 @@ bool consensus_early_begin(struct consensus *core, int64_t now_ms, enum early_hi
 /* Starts this node's early election sooner, because this node has rejected a candidate with a lower ID, for which it
  * would otherwise wait. */
 void consensus_early_skip_delay(struct consensus *core, uint64_t candidate);
+/* Reports that this node has granted a pre-vote for `term`. During an early election, the candidate then gets time to
+ * win before this node campaigns. It gets that time only once, because it may be unable to receive responses. */
+void consensus_early_restart_delay(struct consensus *core, uint64_t candidate, uint64_t term);
 /* Updates the early election state. Call it after every step. */
 void consensus_early_watch(struct consensus *core, int64_t now_ms);
 

@@ -112,6 +112,24 @@ Test(election, a_node_reads_the_waiting_frames_before_it_times_out_after_its_own
     fixture_free(fixture);
 }
 
+Test(election, G11_a_slow_leader_that_receives_nothing_is_replaced)
+{
+    for (int64_t pause_ms = 10; pause_ms <= 300; pause_ms += 10) {
+        struct fixture *fixture = three();
+        struct fixture_node *leader = fixture_leader(fixture);
+        struct fixture_write write;
+        fixture_run(fixture, 200);
+        leader->is_deaf = true;
+        fixture_write(fixture_follower(fixture), &write, 1, 1, 1500);
+        while (!write.done) {
+            fixture_pause(leader, pause_ms);
+            replica_flush(leader->replica);
+        }
+        expect_eq(write.outcome.error.code, LAPSE_OK, "the leader runs every %d ms", (int)pause_ms);
+        fixture_free(fixture);
+    }
+}
+
 /* Kills the leader, holds the disk of the first candidate, and returns that candidate once it has received a vote. */
 static struct fixture_node *campaign_without_disk(struct fixture *fixture)
 {
@@ -224,6 +242,26 @@ Test(election, the_loser_of_a_pre_vote_tie_among_five_nodes_yields_once_per_term
         fixture_run(fixture, 10);
     }
     expect_eq(fixture_status(loser).term, term + 1);
+    fixture_free(fixture);
+}
+
+Test(election, a_pre_vote_delays_an_early_election_only_once)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *old = fixture_leader(fixture), *voter = fixture_follower(fixture);
+    struct fixture_node *other = &fixture->nodes[5 - old->id - voter->id];
+    const uint64_t term = fixture_status(old).term;
+    fixture_run(fixture, 50);
+    fixture_kill(old);
+    fixture_kill(other);
+    replica_peer_gone(voter->replica, old->id);
+    fixture_run(fixture, 2);
+    for (int ms = 2; ms < 20; ms++) {
+        request_vote(voter, other->id, term + 1, 1000, true);
+        fixture_run(fixture, 1);
+        /* The voter has the lower ID, so its delay is 3 ms. */
+        expect_eq(fixture_status(voter).state, ms < 2 + 3 ? REPLICA_FOLLOWER : REPLICA_CANDIDATE, "at %d ms", ms);
+    }
     fixture_free(fixture);
 }
 
