@@ -109,8 +109,8 @@ static struct members decode_configuration(const struct blob *configuration)
     return members;
 }
 
-/* Deletes the nodes that `members` has removed from the operator's list. A restore removes nodes whose IDs may be
- * reused, so a configuration of an earlier epoch is not compared. */
+/* Deletes from the operator's list each node that is in the previous configuration but not in `members`. IDs may be
+ * reused after a restore, so a configuration of an earlier epoch is not compared. */
 static void unlist_removed_nodes(struct replica *replica, const struct members *members)
 {
     if (replica->configuration == NULL || replica->configuration_epoch < replica->epoch)
