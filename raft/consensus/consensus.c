@@ -25,6 +25,9 @@
 /* libraft's limit on the entries in flight, set so high that it has no effect. libraft counts only entries, whereas
  * raft/replica/sender.c limits the bytes in flight. */
 #define INFLIGHT_ENTRIES_MAX (1u << 20)
+/* Number of pauses that can extend one election timeout. A leader that pauses continually needs two, to send heartbeats
+ * and to read the responses. Without a limit, such a leader would never step down if it receives nothing. */
+#define PAUSE_EXTENSIONS_MAX 3
 /* The ID of this node in libraft while it ignores configurations. No member has it, because node IDs have 63 bits. */
 #define NONMEMBER_ID UINT64_MAX
 
@@ -431,14 +434,16 @@ static void raise_term_of_sole_voter(struct consensus *core)
 
 /* libraft counts a pause of this process as silence of the other nodes, so a leader would step down, and a follower
  * would campaign, before it has read the frames that arrived meanwhile. After a pause, a third of the election timeout
- * therefore remains. A node with a leader ticks at least twice per election timeout, so a longer gap is a pause.
- * Each timeout is extended only once, or a slow leader that receives nothing would never step down. */
+ * therefore remains. A node with a leader ticks at least twice per election timeout, so a longer gap is a pause. */
 static void allow_for_pause(struct consensus *core, int64_t now_ms)
 {
     const int64_t elapsed_ms_max = core->raft.election_timeout * 2 / 3;
     const int64_t start_ms = (int64_t)core->raft.election_timer_start;
+    if (start_ms != core->extended_start_ms)
+        core->n_extensions = 0;
     if (now_ms - core->ticked_ms > elapsed_ms_max && consensus_leader(core) != 0 &&
-        now_ms - start_ms > elapsed_ms_max && start_ms != core->extended_start_ms) {
+        now_ms - start_ms > elapsed_ms_max && core->n_extensions < PAUSE_EXTENSIONS_MAX) {
+        core->n_extensions++;
         core->extended_start_ms = now_ms - elapsed_ms_max;
         core->raft.election_timer_start = (raft_time)core->extended_start_ms;
     }

@@ -116,6 +116,7 @@ bool consensus_early_begin(struct consensus *core, int64_t now_ms, enum early_hi
     early->leader = consensus_leader(core);
     early->term = consensus_term(core);
     early->begun = false;
+    early->granted_id = 0;
     early->hints.taken++;
     consensus_forget_leader(core);
     core->raft.election_timer_start = (raft_time)now_ms;

@@ -110,6 +110,7 @@ struct consensus {
     int64_t quiet_until_ms;
     int64_t ticked_ms;         /* Time of the latest consensus_tick. */
     int64_t extended_start_ms; /* Start of the election timer after its latest extension for a pause. */
+    uint32_t n_extensions;     /* Number of such extensions since the timer was last restarted. */
     uint64_t led_term, led_by; /* The latest term in which a leader sent entries, and that leader. */
     int64_t responded_ms;      /* Time at which this node last sent an APPEND_RESULT. */
     /* The index and the term of that response. The term is 0 if there is none, or if it was a rejection. */
@@ -164,7 +165,7 @@ bool consensus_early_begin(struct consensus *core, int64_t now_ms, enum early_hi
  * would otherwise wait. */
 void consensus_early_skip_delay(struct consensus *core, uint64_t candidate);
 /* Reports that this node has granted a pre-vote for `term`. During an early election, the candidate then gets time to
- * win before this node campaigns. It gets that time only once, because it may be unable to receive responses. */
+ * win before this node campaigns. A repeated request has no effect, because the candidate may receive nothing. */
 void consensus_early_restart_delay(struct consensus *core, uint64_t candidate, uint64_t term);
 /* Updates the early election state. Call it after every step. */
 void consensus_early_watch(struct consensus *core, int64_t now_ms);

@@ -112,6 +112,24 @@ Test(election, a_node_reads_the_waiting_frames_before_it_times_out_after_its_own
     fixture_free(fixture);
 }
 
+Test(election, a_leader_that_pauses_again_before_it_reads_the_responses_does_not_step_down)
+{
+    for (int64_t round_trip_ms = 0; round_trip_ms <= 20; round_trip_ms += 2) {
+        struct fixture *fixture = three();
+        struct fixture_node *leader = fixture_leader(fixture);
+        const uint64_t term = fixture_status(leader).term;
+        fixture->way_us = round_trip_ms * 1000 / 2;
+        fixture_run(fixture, 200);
+        for (int i = 1; i <= 10; i++) {
+            fixture_pause(leader, 110);
+            replica_flush(leader->replica);
+            expect(fixture_status(leader).state == REPLICA_LEADER && fixture_status(leader).term == term,
+                   "pause %d, round trip %d ms", i, (int)round_trip_ms);
+        }
+        fixture_free(fixture);
+    }
+}
+
 Test(election, G11_a_slow_leader_that_receives_nothing_is_replaced)
 {
     for (int64_t pause_ms = 10; pause_ms <= 300; pause_ms += 10) {
