@@ -410,6 +410,9 @@ class Model:
     def check_unadmitted(self, request):
         point, time = request.point.name, request.interrupted
         if request.denied < NEVER:
+            # HAProxy itself rejects an incomplete request after the client has half-closed the connection.
+            if request.denial == "status 400" and request.kind == "upload" and request.connection.left_at <= time:
+                return None
             is_wrong = self.must_admit(request, request.denied) and not self.is_terminated_before_response(request)
             return f"G11: {point} has denied a valid request with {request.denial}" if is_wrong else None
         # A proxy may close a connection after any response, so only the first request of a connection counts.

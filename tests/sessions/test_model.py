@@ -141,6 +141,15 @@ def test_the_last_use_of_a_grant_must_be_admitted(history, max_uses):
     assert "has denied a valid request" in history.find_violations()
 
 
+@pytest.mark.parametrize(
+    "left_at, denial, is_wrong", [(5.1, "status 400", False), (6, "status 400", True), (5.1, "NO_GRANT", True)]
+)
+def test_only_the_proxy_may_reject_an_upload_that_the_client_has_abandoned(history, left_at, denial, is_wrong):
+    history.add_request(kind="upload", denied=5.2, interrupted=5.2, denial=denial)
+    history.model.requests[-1].connection.left_at = left_at
+    assert ("has denied a valid request" in history.find_violations()) == is_wrong
+
+
 def test_a_valid_request_must_not_be_dropped(history):
     history.add_request(interrupted=5.1)
     assert "has dropped a valid request" in history.find_violations()
