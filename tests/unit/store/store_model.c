@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "store/limits.h"
 #include "store/state/limits.h"
 
@@ -546,6 +547,9 @@ static enum lapse_code apply_approval(struct model *model, struct model_grant *g
     int64_t start, deadline;
     if (grant->n_approvals == approvals_needed(grant))
         return LAPSE_FAILED_PRECONDITION;
+    /* A deleted predecessor may have been revoked. */
+    if (model->level >= LEVEL_SIXTH && !grant_id_is_zero(grant->extends) && model_find(model, grant->extends) == NULL)
+        return LAPSE_FAILED_PRECONDITION;
     if (has_approved(grant, who))
         return LAPSE_PERMISSION_DENIED;
     /* Principals who can't approve the first step can approve the second. */
@@ -787,6 +791,7 @@ static enum lapse_code apply_init(struct model *model, const struct command *com
     text_of(command->init.first_operator, member);
     bind_roles(model, member, command->init.roles | ROLE_OPERATOR);
     model->initialised = true;
+    model->level = command->init.feature_level;
     return LAPSE_OK;
 }
 

@@ -66,6 +66,7 @@ struct model {
     uint32_t n_roles;
     uint64_t revision;
     int64_t now_ms;
+    uint32_t level;
     bool initialised, governed;
     bool logs_in; /* Logins are in use, so requests for unknown users stay pending. */
     uint32_t live_max, ended_max, keys_max;
