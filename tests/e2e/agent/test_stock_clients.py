@@ -21,10 +21,10 @@ pytestmark = pytest.mark.no_sanitizer
 GUIDE, RECIPE = "docs/guides/integrate-a-proxy.md", "### Run several workers"
 # The first fetch returns a stream that breaks after a keepalive.
 EVENT_SOURCE = """
-const { EventSource } = require(process.argv[1]), interruption = new AbortController();
+const { EventSource } = require("eventsource"), interruption = new AbortController();
 const interrupt = () => interruption.abort(new Error("interrupted"));
 const open = (url, init) => fetch(url, interruption.signal.aborted ? init : { ...init, signal: interruption.signal });
-const source = new EventSource(process.argv[2], { fetch: open });
+const source = new EventSource(process.argv[1], { fetch: open });
 source.addEventListener("keepalive", interrupt);
 source.onmessage = (event) => console.log(event.data);
 setInterval(() => {}, 1000);
@@ -88,7 +88,7 @@ class StockClients(unittest.TestCase):
     @pytest.mark.long
     def test_an_event_source_receives_keepalives_and_resumes_its_run(self):
         grant, url = self.create_grant("web/source"), f"{self.address}/v1/connections?version=2&program=source"
-        source = self.start("source", "node", "-e", EVENT_SOURCE, fetch_modules() / "eventsource", url)
+        source = self.start("source", f"NODE_PATH={fetch_modules()}", "node", "-e", EVENT_SOURCE, url)
         eventually("the stream is resumed", lambda: source.log().count('"program"') == 2)
         first, second = (json.loads(line) for line in source.log().splitlines() if line.startswith("{"))
         self.assertEqual(first, second)
