@@ -44,7 +44,7 @@ class Settings(ProxyCase):
         return Postgres({"max_prepared_transactions": 1})
 
     def setUp(self):
-        self.grant("read", "write", subject="user:dev2")
+        self.grant("read", "write", subject="user:dev2", duration_ms=3_600_000)
         self.bystander = self.client("write", "dev2")
         self.admin = self.enterContext(self.server.session("postgres"))
         self.addCleanup(self.admin.ask, "delete from pg_db_role_setting")
