@@ -90,7 +90,8 @@ class Guide(unittest.TestCase):
     def test_from_an_empty_directory_the_guide_leads_to_a_stopped_agent(self):
         install = self.until("npm install")
         fetched = npm.fetch("mcp-guide", re.findall(r"@\S+", INSTALL))
-        self.type(install if IS_LONG else f"ln -s {fetched}/node_modules .")
+        # The test's network namespace cannot reach the registry, so npm uses the cache that the fetch has filled.
+        self.type(f"{install} --offline" if IS_LONG else f"ln -s {fetched}/node_modules .")
         self.type(self.until("lapse mcp"))
         eventually("the gateway is ready", lambda: "state=DECIDING" in self.type("cat gateway.log || true"))
         echo = self.until("node agent.mjs")
