@@ -255,21 +255,27 @@ run_pytest() {
   /usr/bin/python3 -u -m pytest -v --capture=no "$@"
 }
 
-# Installs npm packages for a test into BUILD/NAME, unless they are already there. Exits with 77 (skipped) if the download fails.
-# npm_fetch BUILD NAME PACKAGE@VERSION...
-npm_fetch() {
-  local build=$1 modules=$1/$2 npm=(npm)
-  shift 2
-  [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build does not contain lapse and lapsed; run scripts/build"
-  command -v npm >/dev/null || die "npm is not in PATH; install Node.js, which includes it"
-  [ ! -d "$modules/node_modules/${1%@*}" ] || return 0
-  mkdir -p "$modules"
+# Runs "npm install" with the given arguments, also from a test.
+npm_install() {
+  local npm=(npm)
   # Undo tests/support/isolate.sh, because the download needs the machine's network and its TLS settings.
   [ -z "${LAPSE_NETWORK:-}" ] || npm=(env -u OPENSSL_CONF npm)
   if [ "${LAPSE_NETWORK:-}" = own ]; then
     if [ "$(id -u)" -eq 0 ]; then npm=(nsenter --net="$LAPSE_MACHINE_NETWORK" "${npm[@]}"); else npm+=(--offline); fi
   fi
-  "${npm[@]}" install --silent --no-audit --no-fund --prefix "$modules" "$@" && return 0
+  "${npm[@]}" install --silent --no-audit --no-fund "$@"
+}
+
+# Installs npm packages for a test into BUILD/NAME, unless they are already there. Exits with 77 (skipped) if the download fails.
+# npm_fetch BUILD NAME PACKAGE@VERSION...
+npm_fetch() {
+  local build=$1 modules=$1/$2
+  shift 2
+  [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build does not contain lapse and lapsed; run scripts/build"
+  command -v npm >/dev/null || die "npm is not in PATH; install Node.js, which includes it"
+  [ ! -d "$modules/node_modules/${1%@*}" ] || return 0
+  mkdir -p "$modules"
+  npm_install --prefix "$modules" "$@" && return 0
   rm -rf "$modules"
   say "skipped: npm could not fetch $*"
   exit 77
