@@ -206,7 +206,7 @@ Test(client, a_connection_is_replaced_before_its_stream_ids_run_out)
         expect_gt(fake_node_connections(node), n_connections);
     }
     fake_cluster_publish(cluster, 1);
-    WAIT_UNTIL(n_events > 0);
+    WAIT_UNTIL(atomic_load(&n_events) > 0);
     lapse_watch_stop(watch);
     lapse_client_free(client);
     fake_cluster_free(cluster);
