@@ -151,7 +151,8 @@ const struct lock_span *governed_lock(const struct governance_model *model, uint
 bool governed_is_wholly_locked(const struct governance_model *model, uint64_t revision, int64_t time_ms,
                                struct slice resource)
 {
-    for (const struct lock_span *span = model->locks; span < model->locks + model->n_locks; span++) {
+    for (size_t i = 0; i < model->n_locks; i++) {
+        const struct lock_span *span = &model->locks[i];
         if (span->kind == LOCK_RESOURCE && resource_covers(slice_str(span->target), resource) &&
             is_span_in_force(span, revision, time_ms)) {
             return true;
