@@ -256,6 +256,3 @@ Test(audit, a_rolled_back_file_is_filled_again)
     expect_eq(audit_now(&world->nodes[0]).corrupt, 0u);
     audit_world_free(world);
 }
-
-/* A directory occupies the database file's path. The node still accepts events, and writes them once the directory is
- * removed. */
