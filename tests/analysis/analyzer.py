@@ -22,11 +22,12 @@ BUILD = ROOT / "build"
 PRODUCT = [ROOT / name for name in ("base", "net", "proto", "store", "raft", "node", "client")]
 FALSE_POSITIVES = pathlib.Path(__file__).with_name("false_positives.txt")
 CLANG = "clang-14"
+GCC_ONLY_FLAGS = {"-fzero-init-padding-bits=all"}
 
 
 def analyze(source, command):
     """Returns ((file, function, checker), message) for each finding in one translation unit."""
-    words = shlex.split(command)
+    words = [word for word in shlex.split(command) if word not in GCC_ONLY_FLAGS]
     flags = words[next(i for i, word in enumerate(words) if word.startswith("-")) : words.index("-MD")]
     done = subprocess.run(
         [CLANG, "--analyze", *flags, "-w", "-o", "-", source], cwd=BUILD, capture_output=True, check=False
