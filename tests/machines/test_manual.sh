@@ -50,7 +50,7 @@ curl -sS --json '{"subject": "user:$1", "resource": "$2", "action": "read"}' htt
 END
 }
 
-# request USER RESOURCE: prints the ID of the request.
+# request USER RESOURCE: prints the ID of the request, and any warnings.
 request() {
   on admin <<<"lapse request --cert pki/$1.pem --key pki/$1.key --resource $2 --action read --duration 1h --reason test --output id"
 }
@@ -58,7 +58,8 @@ request() {
 assert_enforces() {
   local resource
   for resource in web/kept "web/revoked-$SECONDS"; do
-    GRANT=$(request dev1 "$resource") || die "$GRANT"
+    request dev1 "$resource"
+    GRANT=$(grep -xE '[0-9A-Z]{26}' "$work/printed")
     on admin <<<'lapse approve "$GRANT"'
     agent_responds dev1 "$resource" true
   done
