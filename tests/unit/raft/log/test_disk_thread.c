@@ -94,6 +94,9 @@ static void on_done(void *arg, struct storage_job *job)
     expect(job->owner == rig && job->tag > rig->next_tag[queue], "out of order");
     rig->next_tag[queue] = job->tag;
     rig->done++;
+    /* The appends continue until the first read, however late the snapshot thread runs. */
+    if (rig->done == rig->goal && rig->reads == 0)
+        rig->goal++;
     bool more = rig->done < rig->goal;
     if (job->type == STORAGE_SAVE) {
         store_view_free(rig->view);
