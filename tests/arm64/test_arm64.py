@@ -30,8 +30,6 @@ OMITTED = (
     # The emulator reports no resident memory in /proc/self/stat, and /proc/PID/exe is the emulator itself.
     "exposition/process_metrics_are_exported",
     "hash_table/the_hash_differs_between_executions",
-    # In the emulator, the search of 100,000 records for the grant's end can exceed LIMIT_AUDIT_STATEMENT_MS.
-    "audit_query/evidence_has_any_number_of_sessions_and_then_the_end",
 )
 
 

@@ -38,7 +38,7 @@ unit_programs += {
     'webhooks/test_hook_deliver.c',
     'webhooks/test_hooks.c',
   ) + store_fixture,
-    [node_dep, jansson_dep, break_leases_dep]],
+    [node_dep, jansson_dep, break_leases_dep, declare_dependency(link_args: '-Wl,--wrap=sqlite3_progress_handler')]],
   # The daemon's configuration, HTTP endpoints and metrics.
   'shell': [files(
     'config/test_config.c',

@@ -1,5 +1,6 @@
 /* Tests queries of the audit database: paging, waiting, gaps and time ranges. */
 
+#include <sqlite3.h>
 #include <stdlib.h>
 #include <sys/inotify.h>
 #include <unistd.h>
@@ -13,6 +14,18 @@
 #include "store/store.h"
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
+
+/* Disables LIMIT_AUDIT_STATEMENT_MS, so that a test with a large log does not depend on the speed of the machine. */
+static bool are_queries_untimed;
+
+void __real_sqlite3_progress_handler(sqlite3 *sqlite, int n_steps, int (*handler)(void *), void *arg);
+void __wrap_sqlite3_progress_handler(sqlite3 *sqlite, int n_steps, int (*handler)(void *), void *arg);
+
+void __wrap_sqlite3_progress_handler(sqlite3 *sqlite, int n_steps, int (*handler)(void *), void *arg)
+{
+    if (!are_queries_untimed)
+        __real_sqlite3_progress_handler(sqlite, n_steps, handler, arg);
+}
 
 static struct audit_world *running_world_with(uint32_t events)
 {
@@ -313,6 +326,7 @@ static uint64_t add_bulk_revocation(struct event_chain *chain)
 Test(audit_query, evidence_has_any_number_of_sessions_and_then_the_end)
 {
     static uint64_t got[16384];
+    are_queries_untimed = true;
     struct audit_world *world = audit_world_new();
     struct event_chain *chain = &world->chain;
     const struct session session = {.grant = chain_grant_id(50), .point = slice_str("web1")};
