@@ -939,7 +939,11 @@ Defaults:sys pam_service=lapse-test-account
             return int(io.partition("syscr:")[2].split()[0])
 
         def count_left():
-            return sum(json.loads(path.read_text()).get("left", False) for path in self.agent.state.glob("*.json"))
+            count = 0
+            for path in self.agent.state.glob("*.json"):
+                with contextlib.suppress(FileNotFoundError):  # The bystander's sessions end at any time.
+                    count += json.loads(path.read_text()).get("left", False)
+            return count
 
         sessions, word = 60, "left-many"
         grant = self.grant(USER, "host/web1", "sudo")
