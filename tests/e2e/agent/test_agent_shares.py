@@ -25,7 +25,9 @@ from tests.support.harness import LONG_LEASES, ROOT, WAIT_TIMEOUT_S, eventually,
 from tests.support.proxies import Application, Process, fetch
 from tests.support.regions import Regions
 
-pytestmark = pytest.mark.no_sanitizer
+# A session client checks its requests in order. If it lacks CPU, it is slower than the cluster, so the agent has no
+# excess to reject, and the bystander waits for the whole flood.
+pytestmark = [pytest.mark.no_sanitizer, pytest.mark.alone]
 
 FLOOD_SIZE = 1200  # More than LIMIT_AGENT_WAITING.
 USES_MAX = 800  # The bystander must be served before the flood has consumed this many uses.
