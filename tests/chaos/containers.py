@@ -1,21 +1,16 @@
 """Enforcement points that an orchestrator can replace. Each replacement has a new point ID, NAME-NUMBER."""
 
 import os
-import pathlib
 import shutil
 import signal
 
-from tests.support.harness import LAPSE, ROOT, WAIT_TIMEOUT_S, eventually
+from tests.support.harness import LAPSE, ROOT, WAIT_TIMEOUT_S, eventually, read_threads
 from tests.support.proxies import Process
 
 
 def list_children(pid):
     """Returns the PIDs of a process's children, or an empty list if the process has exited."""
-    try:
-        files = pathlib.Path(f"/proc/{pid}/task").glob("*/children")
-        return [int(child) for file in files for child in file.read_text().split()]
-    except OSError:
-        return []
+    return [int(child) for children in read_threads(pid, "children").values() for child in children.split()]
 
 
 def list_descendants(pid):

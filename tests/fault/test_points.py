@@ -112,7 +112,8 @@ def reporters(cluster, node, grant, connections, points):
             lambda: min(map(node.metric, ("lapse_point_streams", "lapse_points"))) >= connections * points,
         )
         for thread in os.listdir(f"/proc/{child.pid}/task"):
-            os.setpriority(os.PRIO_PROCESS, int(thread), 19)
+            with contextlib.suppress(ProcessLookupError):  # The thread may have exited.
+                os.setpriority(os.PRIO_PROCESS, int(thread), 19)
         registered.set()
         yield
     finally:

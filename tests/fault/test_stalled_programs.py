@@ -3,7 +3,6 @@
 import contextlib
 import ctypes
 import os
-import pathlib
 import re
 import signal
 import socket
@@ -22,6 +21,7 @@ from tests.support.harness import (
     free_ports,
     is_built,
     principal,
+    read_threads,
 )
 from tests.support.proxies import fetch
 
@@ -159,8 +159,7 @@ class StalledPrograms(unittest.TestCase):
     def stopped_thread(self, process, name):
         """Stops one thread of a child process, as a debugger does."""
         ptrace = ctypes.CDLL(None).ptrace
-        tasks = pathlib.Path(f"/proc/{process.pid}/task").iterdir()
-        thread = min(int(task.name) for task in tasks if (task / "comm").read_text().strip() == name)
+        thread = min(thread for thread, comm in read_threads(process.pid, "comm").items() if comm == name)
         if ptrace(PTRACE_SEIZE, thread, None, None) != 0:
             self.skipTest("ptrace is not permitted")
         self.assertEqual(ptrace(PTRACE_INTERRUPT, thread, None, None), 0)

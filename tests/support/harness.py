@@ -156,16 +156,23 @@ def eventually(what, attempt, pause_s=0.02):
         time.sleep(max(pause_s, time.monotonic() - begun, min((begun - first) / 10, 10 * pause_s)))
 
 
+def read_threads(pid, name):
+    """Returns a dict from each thread ID of a process to the stripped text of that thread's file `name` in /proc.
+    Threads that exit meanwhile are omitted, so the dict is empty if the process has exited."""
+    texts = {}
+    for path in map(pathlib.Path, glob.glob(f"/proc/{pid}/task/*/{name}")):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            texts[int(path.parent.name)] = path.read_text().strip()
+    return texts
+
+
 def read_log(path, process):
     """Returns the log in `path`, or "" if there is none. A program writes its log on a separate thread, so this
     function first waits until that thread of `process`, which may be None, has nothing more to do."""
 
     def is_writing():
-        for stat in glob.glob(f"/proc/{process.pid}/task/*/stat"):
-            with contextlib.suppress(OSError):
-                if pathlib.Path(stat).read_text().split()[1:3] in (["(log)", "R"], ["(log)", "D"]):
-                    return True
-        return False
+        stats = read_threads(process.pid, "stat").values()
+        return any(stat.split()[1:3] in (["(log)", "R"], ["(log)", "D"]) for stat in stats)
 
     if process is not None:
         eventually("the log is written", lambda: not is_writing(), pause_s=0.001)

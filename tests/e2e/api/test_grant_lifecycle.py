@@ -1,13 +1,21 @@
 """Tests the lifecycle of a grant with a third-party client over mutual TLS: request, approval, use and revocation, as
 seen on every node."""
 
-import pathlib
 import threading
 import unittest
 
 import pytest
 
-from tests.support.harness import Cluster, assert_conventional, eventually, grpc, messages, principal, refused
+from tests.support.harness import (
+    Cluster,
+    assert_conventional,
+    eventually,
+    grpc,
+    messages,
+    principal,
+    read_threads,
+    refused,
+)
 
 OK = grpc.StatusCode
 
@@ -54,8 +62,7 @@ class GrantLifecycle(unittest.TestCase):
     def test_a_nodes_threads_have_names(self):
         node = self.cluster.nodes[0]
         node.metric("lapse_peers_up")  # The HTTP thread sets its name at the first connection.
-        tasks = pathlib.Path(f"/proc/{node.process.pid}/task")
-        names = {(task / "comm").read_text().strip() for task in tasks.iterdir()}
+        names = set(read_threads(node.process.pid, "comm").values())
         self.assertLessEqual(
             {"lapsed", "core", "edge-1", "disk-log", "disk-snapshot", "audit-write", "audit-read", "http", "signals"},
             names,

@@ -1,19 +1,13 @@
 """Tests the CPU priority of the audit writer, for which the replay of the Raft log waits."""
 
-import contextlib
 import os
-import pathlib
 
-from tests.support.harness import Cluster, eventually
+from tests.support.harness import Cluster, eventually, read_threads
 
 
 def find_writer(node):
     """Returns the thread ID of the node's audit writer, or None."""
-    for thread in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # Another thread may just have exited.
-            if (thread / "comm").read_text() == "audit-write\n":
-                return int(thread.name)
-    return None
+    return {name: thread for thread, name in read_threads(node.process.pid, "comm").items()}.get("audit-write")
 
 
 def has_low_priority(node):

@@ -3,7 +3,6 @@
 import concurrent.futures
 import contextlib
 import json
-import pathlib
 import shlex
 import signal
 import socket
@@ -15,7 +14,7 @@ import pytest
 from tests.e2e.scim.scim_case import ScimCase
 from tests.e2e.scim.senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, ScimCluster
 from tests.support import documents
-from tests.support.harness import FAKETIME, eventually, messages, rounds, set_clock
+from tests.support.harness import FAKETIME, eventually, messages, read_threads, rounds, set_clock
 from tests.support.point import Point
 from tests.support.subscriber import Subscriber
 
@@ -383,11 +382,7 @@ class Scim(ScimCase):
         user = okta.create("waits")
 
         def threads():
-            with contextlib.suppress(OSError):
-                return sum(
-                    each.read_text() == "scim request\n"
-                    for each in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/comm")
-                )
+            return list(read_threads(node.process.pid, "comm").values()).count("scim request")
 
         with concurrent.futures.ThreadPoolExecutor(8) as pool, contextlib.ExitStack() as paused:
             for other in others:

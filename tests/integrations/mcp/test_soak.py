@@ -15,7 +15,7 @@ import pytest
 from tests.integrations.mcp.gateway import Gateway
 from tests.integrations.mcp.peers import CLIENTS, Agents, is_alive, node, text_of
 from tests.support import npm
-from tests.support.harness import DOMAIN, LONG_LEASES, Cluster, eventually
+from tests.support.harness import DOMAIN, LONG_LEASES, Cluster, eventually, read_threads
 
 pytestmark = [pytest.mark.no_sanitizer, pytest.mark.long]
 
@@ -160,8 +160,6 @@ class Soak(unittest.TestCase):
             self.assertNotIn("cannot extend", gateway.log())
         eventually("all servers have exited", lambda: not any(map(is_alive, started.split())), pause_s=0.5)
         for gateway in gateways:
-            children = pathlib.Path(f"/proc/{gateway.process.pid}/task").glob("*/children")
-            eventually(
-                "all supervisors have exited", lambda paths=list(children): not any(path.read_text() for path in paths)
-            )
+            pid = gateway.process.pid
+            eventually("all supervisors have exited", lambda: set(read_threads(pid, "children").values()) == {""})
         print(f"{sum(counts.values())} calls in {SECONDS} s, {len(started.split())} servers: {dict(counts)}")

@@ -23,7 +23,7 @@ import grpc
 import pytest
 
 from tests.support import documents, harness
-from tests.support.harness import BUILD, LAPSE, Cluster, as_user, eventually, free_ports
+from tests.support.harness import BUILD, LAPSE, Cluster, as_user, eventually, free_ports, read_threads
 from tests.integrations.common.mariadb import Mariadb, is_installed
 from tests.integrations.probe.prober import FAULT, RIGHT, Prober
 from tests.support.proxies import Process
@@ -638,10 +638,10 @@ Defaults:sys pam_service=lapse-test-account
     def test_an_agent_that_hangs_causes_all_access_to_be_denied(self):
         self.grant(USER, "host/web1", "sudo")
         self.agent.process.send_signal(signal.SIGSTOP)
-        tasks = pathlib.Path(f"/proc/{self.agent.process.pid}/task")
+        pid = self.agent.process.pid
         eventually(
             "all threads of the agent are stopped",
-            lambda: all((task / "stat").read_text().rpartition(")")[2].split()[0] == "T" for task in tasks.iterdir()),
+            lambda: {stat.rpartition(")")[2].split()[0] for stat in read_threads(pid, "stat").values()} == {"T"},
         )
         try:
             self.assertNotEqual(self.sudo("id", "-u")[0], 0)
