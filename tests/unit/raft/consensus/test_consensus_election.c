@@ -283,6 +283,30 @@ Test(election, a_pre_vote_delays_an_early_election_only_once)
     fixture_free(fixture);
 }
 
+Test(election, a_pre_vote_delays_an_early_election_after_a_wrong_hint_in_the_same_term)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *old = fixture_leader(fixture), *voter = fixture_follower(fixture);
+    struct fixture_node *other = &fixture->nodes[5 - old->id - voter->id];
+    const uint64_t term = fixture_status(old).term;
+    fixture_run(fixture, 50);
+    fixture_kill(other);
+    replica_peer_gone(voter->replica, old->id);
+    request_vote(voter, other->id, term + 1, 1000, true);
+    fixture_run(fixture, 2000); /* The backoff after the wrong hint expires. */
+    expect(fixture_status(voter).leader == old->id && fixture_status(voter).term == term);
+
+    fixture_kill(old);
+    replica_peer_gone(voter->replica, old->id);
+    fixture_run(fixture, 2);
+    request_vote(voter, other->id, term + 1, 1000, true);
+    fixture_run(fixture, 3); /* The voter has the lower ID, so its delay is 3 ms. */
+    expect_eq(fixture_status(voter).state, REPLICA_FOLLOWER);
+    fixture_run(fixture, 1);
+    expect_eq(fixture_status(voter).state, REPLICA_CANDIDATE);
+    fixture_free(fixture);
+}
+
 Test(election, a_candidate_with_a_hung_disk_does_not_block_a_majority)
 {
     struct fixture *fixture = fixture_new(5, 5);

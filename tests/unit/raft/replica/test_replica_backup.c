@@ -343,3 +343,38 @@ Test(replica_backup, G2_nodes_that_join_a_restored_cluster_never_act_as_its_prev
         expect_gt(n_jobs, 2);
     }
 }
+
+Test(replica_backup, a_restored_node_rejects_a_configured_peer_whose_removal_follows_its_snapshot)
+{
+    struct fixture *fixture = continue_with_third_node(3, true);
+    struct fixture_node *node = &fixture->nodes[2];
+    struct members configured = {.n = 0};
+    expect(lapse_is_ok(members_add(&configured, &(struct replica_member){1, "n1:1", REPLICA_SPARE}, NULL)));
+    fixture->options.snapshot_entries = 5;
+    fixture_start(node);
+    fixture_run(fixture, 1000);
+    expect(lapse_is_ok(replica_add(node->replica, 1, "n1:1", NULL)));
+    const uint64_t added_index = fixture_status(node).last_index;
+    for (uint32_t i = 1; i <= 20; i++)
+        fixture_fill(node, 1, i);
+    fixture_run(fixture, 1000);
+    expect_geq(fixture_status(node).snapshot_index, added_index);
+
+    /* Two more changes remain in the log, so that neither of the last two configurations contains node 1. */
+    fixture->options.snapshot_entries = 0;
+    fixture_kill(node);
+    fixture_start(node);
+    fixture_run(fixture, 1000);
+    expect(lapse_is_ok(replica_remove(node->replica, 1, NULL)));
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_add(node->replica, 2, "n2:1", NULL)));
+    fixture_run(fixture, 50);
+
+    fixture_kill(node);
+    fixture_start(node);
+    replica_join(node->replica, &configured);
+    expect(replica_accepts_peer(node->replica, 1), "the node has already replayed its log");
+    fixture_run(fixture, 1000);
+    expect_not(replica_accepts_peer(node->replica, 1));
+    fixture_free(fixture);
+}
