@@ -340,6 +340,15 @@ static void switch_context(ucontext_t *from, const ucontext_t *to, const void *s
         __sanitizer_finish_switch_fiber(fake_stack, NULL, NULL);
 }
 
+/* Returns an empty stack without a guard page. It replaces the stack `old`, unless that is NULL. */
+static char *map_stack(char *old)
+{
+    const int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK | (old != NULL ? MAP_FIXED : 0);
+    char *stack = mmap(old, STACK_BYTES, PROT_READ | PROT_WRITE, flags, -1, 0);
+    CHECK(stack != MAP_FAILED);
+    return stack;
+}
+
 static void resume_thread(void *arg, uint64_t ticket)
 {
     struct thread *thread = arg;
@@ -356,8 +365,10 @@ static void resume_thread(void *arg, uint64_t ticket)
     switch_context(&sim.context, &thread->context, thread->stack, STACK_BYTES);
     sim.thread = NULL;
     switch_process(NULL);
+    /* Free the stack's pages, but keep its addresses, for which AddressSanitizer still has shadow memory. Without the
+     * guard page, the kernel merges adjacent stacks, so a long run stays below vm.max_map_count. */
     if (thread->has_returned)
-        CHECK(madvise(thread->stack, STACK_BYTES, MADV_DONTNEED) == 0);
+        (void)map_stack(thread->stack);
 }
 
 /* The random latency of a wake-up varies the order in which threads run. */
@@ -384,9 +395,8 @@ struct thread *thread_spawn(void (*run)(void *arg), void *arg)
     thread->run = run;
     thread->arg = arg;
     SLIST_INSERT_HEAD(&sim.threads, thread, all);
-    thread->stack =
-        mmap(NULL, STACK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_STACK, -1, 0);
-    CHECK(thread->stack != MAP_FAILED && mprotect(thread->stack, GUARD_PAGE_BYTES, PROT_NONE) == 0);
+    thread->stack = map_stack(NULL);
+    CHECK(mprotect(thread->stack, GUARD_PAGE_BYTES, PROT_NONE) == 0);
     CHECK(getcontext(&thread->context) == 0);
     thread->context.uc_stack = (stack_t){.ss_sp = thread->stack, .ss_size = STACK_BYTES};
     makecontext(&thread->context, run_thread, 0);
