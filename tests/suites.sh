@@ -39,7 +39,7 @@ suite linearizability --all 'root build' 'Porcupine on the histories of gRPC cli
 suite sessions-long --all 'root build npm' 'Random sessions with new seeds, half of the time with faults' tests/sessions/search.sh
 suite power      --all   'root build'  'Power cuts of real nodes and commands on ext4, XFS and btrfs' tests/power/run.sh
 suite libraft    --all   'tools'       'The simulators with assertions and sanitizers in libraft' tests/analysis/libraft.sh
-suite coverage   --all   'tools'       'Line coverage of the suites quick and fuzz' tests/analysis/coverage.sh
+suite coverage   --all   'tools'       'Line coverage of quick and fuzz, with gcovr 8 on PATH' tests/analysis/coverage.sh
 suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py
 suite peers      --all   'bench build' 'The benchmark against NATS'
 suite proxies    --all   'root build'  'All examples, with Caddy, Traefik, Envoy and oauth2-proxy on PATH' tests/e2e/agent/run_proxies.sh

@@ -14,8 +14,12 @@ case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
 
+if ! (require_version gcovr 8 gcovr --version) 2>/dev/null; then
+  echo "skipped: gcovr 8 or later is not in PATH; Debian 12's version cannot parse the output of GCC 16"
+  exit 77
+fi
+
 build=$root/build-coverage
-install_missing gcovr
 configure "$build" gcc -Dtests=enabled "${all_features[@]}" -Db_coverage=true -Dbuildtype=debug '-Dc_args=-g0 -fprofile-update=atomic'
 run_step "$build/build.log" 'Building with gcov' ninja -C "$build"
 find "$build" -name '*.gcda' -delete
