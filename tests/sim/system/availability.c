@@ -42,6 +42,9 @@ static int64_t envelope_exceeded_us[POINTS_MAX];
 static int64_t last_outage_us[POINTS_MAX];
 /* When each enforcement point last lost the node that was sending its snapshot, or regained the network, or 0. */
 static int64_t snapshot_disrupted_us[POINTS_MAX];
+/* Whether each enforcement point has lost the node that was sending its snapshot. The point waits a lease for that
+ * node. If the node returns in that time, the events that it has missed can overflow its event buffer. */
+static bool has_lost_snapshot_node[POINTS_MAX];
 
 bool availability_has_profile(void)
 {
@@ -233,8 +236,10 @@ static void record_lost_snapshots(const struct cluster_node *node)
     for (uint32_t i = 0; i < world.n_points; i++) {
         const struct instance *instance = world.points[i].instance;
         if (instance_has_guard(instance) && instance->guard->writer->staging != NULL &&
-            slice_starts_with(slice_str(instance->guard->shared->endpoint), slice_str(node->host->name)))
+            slice_starts_with(slice_str(instance->guard->shared->endpoint), slice_str(node->host->name))) {
             snapshot_disrupted_us[i] = sim_now_us();
+            has_lost_snapshot_node[i] = true;
+        }
     }
 }
 
@@ -426,7 +431,8 @@ void availability_check(const struct instance *instance)
             oracle_report(AVAILABLE, "%s has not become ready", id);
         else if (availability_has_profile() && history_has_lease_expiry(instance->guard->loop->instance))
             oracle_report(AVAILABLE, "%s was deregistered during its first synchronization", id);
-        else if (availability_has_profile() && instance->guard->shared->resyncs > 0)
+        else if (availability_has_profile() && instance->guard->shared->resyncs > 0 &&
+                 !has_lost_snapshot_node[instance->point - world.points])
             oracle_report(AVAILABLE, "%s has restarted its first synchronization", id);
     } else if (!instance_is_deciding(instance)) {
         oracle_report(AVAILABLE, "%s has lost its lease", id);
