@@ -159,11 +159,11 @@ def eventually(what, attempt, pause_s=0.02):
 def read_threads(pid, name):
     """Returns a dict from each thread ID of a process to the stripped text of that thread's file `name` in /proc.
     Threads that exit meanwhile are omitted, so the dict is empty if the process has exited."""
-    texts = {}
+    contents = {}
     for path in map(pathlib.Path, glob.glob(f"/proc/{pid}/task/*/{name}")):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            texts[int(path.parent.name)] = path.read_text().strip()
-    return texts
+            contents[int(path.parent.name)] = path.read_text().strip()
+    return contents
 
 
 def read_log(path, process):
