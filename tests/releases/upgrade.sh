@@ -16,7 +16,7 @@ case ${1:-} in
 esac
 
 unpack_previous_release
-root=$previous configure "$previous/build" "$previous_compiler" -Dauto_features=enabled -D{tests,bench}=disabled
-run_step "$previous/build.log" "Building release $previous_version" ninja -C "$previous/build"
+root=$previous configure "$previous/build" gcc -Dauto_features=enabled -D{tests,bench}=disabled
+CCACHE_BASEDIR=$previous run_step "$previous/build.log" "Building release $previous_version" ninja -C "$previous/build"
 LAPSE_PREVIOUS_BUILD=$previous/build run_pytest "$root"/tests/releases/test_{agent_rollback,previous_clients,mixed_changes}.py
 PYTHONPATH=$root /usr/bin/python3 -m tests.chaos.upgrade "$previous/build" ${keep:+--keep "$keep"}
