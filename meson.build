@@ -1,5 +1,5 @@
 project('lapse', 'c',
-  version: '1.0.0~rc.4',
+  version: '1.0.0~rc.5~dev',
   license: 'Apache-2.0',
   meson_version: '>= 1.0',
   # gnu2x selects C23. The Meson and the GCC of Debian 12, which build its packages, do not accept the name gnu23.

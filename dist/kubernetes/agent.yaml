@@ -26,7 +26,7 @@ spec:
       initContainers:
         # A sidecar container starts before the application and stops after it (Kubernetes 1.29 or later).
         - name: lapse-agent
-          image: registry.example.com/lapse:1.0.0-rc.4 # The target "enforcement" of dist/containers/Containerfile.
+          image: registry.example.com/lapse:1.0.0-rc.4.dev # The target "enforcement" of dist/containers/Containerfile.
           restartPolicy: Always
           args: [agent, --config, /etc/lapse/config/agent.conf]
           env:
