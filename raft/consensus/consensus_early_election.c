@@ -116,7 +116,7 @@ bool consensus_early_begin(struct consensus *core, int64_t now_ms, enum early_hi
     early->leader = consensus_leader(core);
     early->term = consensus_term(core);
     early->begun = false;
-    early->granted_id = 0;
+    early->n_granted = 0;
     early->hints.taken++;
     consensus_forget_leader(core);
     core->raft.election_timer_start = (raft_time)now_ms;
@@ -148,11 +148,14 @@ void consensus_early_skip_delay(struct consensus *core, uint64_t candidate)
 void consensus_early_restart_delay(struct consensus *core, uint64_t candidate, uint64_t term)
 {
     struct early_election *early = &core->early;
-    if (early->until_ms == 0 || core->raft.state == RAFT_LEADER ||
-        (candidate == early->granted_id && term == early->granted_term))
+    uint32_t i = 0;
+    while (i < early->n_granted && early->granted[i].candidate != candidate)
+        i++;
+    if (early->until_ms == 0 || core->raft.state == RAFT_LEADER || i == ARRAY_LEN(early->granted) ||
+        (i < early->n_granted && early->granted[i].term >= term))
         return;
-    early->granted_id = candidate;
-    early->granted_term = term;
+    early->granted[i] = (struct granted_pre_vote){candidate, term};
+    early->n_granted = max_u32(early->n_granted, i + 1);
     core->raft.election_timer_start = core->raft.now;
 }
 

@@ -31,8 +31,11 @@ struct early_election {
     int64_t pre_vote_ms;  /* Time at which this node last requested pre-votes. */
     bool begun;           /* This node has become a candidate since the hint. */
     enum early_hint hint; /* The latest accepted hint. */
-    /* The candidate and the term of the latest granted pre-vote that has restarted the election timer. */
-    uint64_t granted_id, granted_term;
+    /* For each candidate, the term of its latest granted pre-vote that has restarted the election timer. */
+    struct granted_pre_vote {
+        uint64_t candidate, term;
+    } granted[LIMIT_PEERS];
+    uint32_t n_granted;
     /* The latest pre-vote request that arrived while this node still had a leader. `from` is 0 if there is none. */
     struct {
         uint64_t from;

@@ -283,6 +283,29 @@ Test(election, a_pre_vote_delays_an_early_election_only_once)
     fixture_free(fixture);
 }
 
+Test(election, G11_two_candidates_that_receive_nothing_do_not_outlast_a_lease)
+{
+    for (uint64_t seed = 1; seed <= 40; seed++) {
+        struct fixture *fixture = fixture_new(5, 5);
+        fixture->options.seed = seed;
+        fixture->way_us = 50 * 1000;
+        fixture_start_all(fixture);
+        fixture_run(fixture, 3000 + (int64_t)seed);
+        struct fixture_node *leader = fixture_leader(fixture), *deaf = &fixture->nodes[(leader->id + seed % 4) % 5];
+        struct fixture_node *healthy = fixture->nodes;
+        while (healthy == leader || healthy == deaf)
+            healthy++;
+        leader->is_deaf = deaf->is_deaf = true;
+        const int64_t cut_us = fixture->now_us;
+        struct fixture_read read;
+        for (fixture_read(healthy, &read, 10000); !read.done;)
+            fixture_run(fixture, 1);
+        /* At least two seconds remain of a default lease. */
+        expect_lt(fixture->now_us - cut_us, 2000 * 1000, "seed %d", (int)seed);
+        fixture_free(fixture);
+    }
+}
+
 Test(election, a_pre_vote_delays_an_early_election_after_a_wrong_hint_in_the_same_term)
 {
     struct fixture *fixture = three();
