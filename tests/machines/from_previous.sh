@@ -107,8 +107,8 @@ apt-get update
 apt list --upgradable 2>/dev/null | sed -n 's,/.*,,p' | xargs --no-run-if-empty apt-mark hold
 apt-get install --yes curl
 # A machine with the metapackage has the others as its dependencies.
-install_old libraft0 lapse lapse-{agent,client,console,mcp,probe,proxy,server}
-apt-mark auto libraft0 lapse lapse-{agent,client,console,mcp,probe,proxy}
+install_old lapse lapse-{agent,client,console,mcp,probe,proxy,server}
+apt-mark auto lapse-{agent,client,console,mcp,probe,proxy}
 END
   root=$previous runbook docs/getting-started/install.md "Start a node" | on_old
 }
@@ -154,24 +154,31 @@ documented_command() {
 
 # test_upgrade_from_previous DIR
 test_upgrade_from_previous() {
-  local command documented version roll_back
+  local command documented version roll_back remove_metapackage
   local answers='--yes -o Dpkg::Options::=--force-confold' # dpkg prompts for a modified lapsed.conf if the example has changed.
   version=$(dpkg-deb -f "$1"/lapse-client_*.deb Version)
   documented=$(documented_command "Upgrade the packages" 3)
   roll_back=$(documented_command "Roll back")
-  say "an upgrade from $previous_version keeps the console on a machine with the metapackage"
+  remove_metapackage=$(runbook docs/operations/upgrade.md "Remove the metapackage")
+  say "an upgrade from $previous_version requires the removal of the metapackage, which keeps the console"
   from_previous_install "$1"
   on_old <<END
 systemd-run --unit own-console --setenv HOME=/root lapse console --profile operator --no-browser --listen 127.0.0.1:7415
 eventually responds 200 http://127.0.0.1:7415/
 pid=\$(main_pid own-console)
+describe >before
+! $documented || exit 1
+describe | diff before -
+$remove_metapackage
+$remove_metapackage # The step also succeeds on a machine without the package.
+autoremove
 $documented
 autoremove
 [ "\$(main_pid own-console)" = "\$pid" ]
 systemctl restart own-console
 eventually responds 200 http://127.0.0.1:7415/
 lapse-console --version | grep -F '$version'
-$(runbook docs/operations/upgrade.md "Remove unused packages")
+apt-get remove --yes lapse-{agent,console,mcp,probe,proxy}
 autoremove
 [ "\$(ls -d /usr/*bin/lapse* | xargs)" = '/usr/bin/lapse /usr/bin/lapse-login /usr/sbin/lapsed' ]
 lapse cluster status
@@ -191,7 +198,6 @@ END
     "apt full-upgrade $answers --autoremove --no-install-recommends" "apt-get install $answers lapse-server"; do
     say "all services run after \"$command\", and after a rollback"
     on_old <<<": >/var/log/dpkg.log; $command; autoremove; ! grep ' remove .*lapse' /var/log/dpkg.log || exit 1; has_release $version; enforces"
-    on_old <<<'! ldconfig -p | grep libraft || exit 1' # The rollback must find this library among the old packages.
     on_old <<<"$roll_back; has_release $previous_version; enforces"
   done
 

@@ -80,7 +80,7 @@ machines_prepare() {
 machines_image() {
   local needs debian more
   needs=$(for deb in "$work"/packages/*.deb "${machine_upgrades[@]}"; do dpkg-deb -f "$deb" Depends; done | tr ',' '\n' |
-    grep -vE 'lapse|libraft' | sort -u | paste -sd ,) # An old release's libraft0 is among its package files.
+    grep -v lapse | sort -u | paste -sd ,)
   debian=$(machines_layer "$machines_release" "$(declare -f machines_make_debian)")
   more=$(machines_layer "$debian" "$1" "$needs" "${machine_packages[@]}" "$(declare -f machines_add_packages)")
   exec {lock}>"$machines_cache/lock"

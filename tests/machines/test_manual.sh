@@ -178,7 +178,7 @@ upgrade() {
   on lapse1 <<<'systemctl stop lapsed'
   VERSION=$(dpkg-deb -f "$home"/old/lapse-server_*.deb Version)
   on admin <<<'! command -v lapsed || exit 1'
-  follow admin upgrade.md "Upgrade the packages" 2 5
+  follow admin upgrade.md "Upgrade the packages" 2
   for ID in 1 2 3; do on "lapse$ID" <<<'dpkg-query -W lapse-server | grep +next'; done
   follow admin upgrade.md "Roll back"
   for ID in 1 2 3; do on "lapse$ID" <<<'dpkg-query -W lapse-server | grep -v +next'; done

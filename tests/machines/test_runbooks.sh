@@ -275,7 +275,6 @@ upgrade_and_roll_back() {
   while_revoking install_release "$new" "Upgrade the packages" 2
   in_plan <<<'scp -r new backup:; ssh backup "apt-get install --yes --only-upgrade --no-remove ./new/*.deb"'
   while_revoking follow plan.md "Update the plan after an upgrade"
-  follow upgrade.md "Upgrade the packages" 5
   nodes_run "$new"
   follow upgrade.md "Upgrade the packages" 3
   dev1_works

@@ -194,7 +194,6 @@ newest() { find "$packages/" -name "$1" | awk -F/ '{ print $NF "\t" $0 }' | sort
 list_package_files() {
   local each
   for each in lapse-client "$1"; do newest "${each}_*.deb"; done
-  [ "$1" != lapse-server ] || newest 'libraft[0-9]*.deb' # Only 1.0.0-rc.3 needs it.
 }
 
 # find_orphans CERTIFICATE: a machine deletes its old key when it installs a renewed certificate. If this machine has
