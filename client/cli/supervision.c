@@ -18,8 +18,6 @@ static const struct description descriptions[] = {
      "work handed to a daemon, such as a shared tmux server, cron or a container engine"},
     {LAPSE_UNIT_DATABASE_BACKEND, "each connection through the PostgreSQL proxy, with its backend",
      "work handed to another process, such as pg_cron or dblink"},
-    {LAPSE_UNIT_DATABASE_ACCOUNT, "each database account's role memberships and sessions on the configured servers",
-     "access through objects that a role owns, and other servers"},
     {LAPSE_UNIT_PROCESS_TREE, "the process tree of each MCP server that the gateway has started",
      "work handed to a daemon, such as a shared tmux server, or behind an undeclared relay"},
     {LAPSE_UNIT_TOOL_CALL, "each tool call to a remote MCP server, until its result arrives",

@@ -18,7 +18,6 @@ enum core_op {
     CORE_WRITE,         /* `wait` -> MutationResponse */
     CORE_BULK_REVOKE,   /* `wait` -> BulkRevokeResponse */
     CORE_CHANGE,        /* `wait` -> ChangeResponse, for a governance command */
-    CORE_REVOKE_FOLLOW, /* `wait` -> RevokeProgress, also if the call fails with an outcome */
     CORE_END_SESSION,   /* `ending` -> EndSessionResponse, after termination */
     CORE_COMMIT,        /* -> CommitResponse, for a command that has no barrier */
     CORE_SEED_ROLES,    /* Like CORE_COMMIT, but runs as the cluster's first operator (`lapsed --dev`). */

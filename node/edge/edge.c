@@ -201,12 +201,10 @@ static lapse_result check_certificate(struct grpc_connection *grpc, const struct
                       "the client certificate of this connection has expired: reconnect with a renewed certificate");
 }
 
-/* Returns whether a call of this method can occupy its HTTP/2 stream indefinitely while it only receives.
- * RevokeAndFollow does not count, because it completes by itself and must not be rejected by the limit on watches. */
+/* Returns whether a call of this method can occupy its HTTP/2 stream indefinitely while it only receives. */
 static bool is_watch(const struct grpc_method *method)
 {
-    return method->server_streams && !method->client_streams &&
-           strcmp(method->path, "/lapse.v1.Grants/RevokeAndFollow") != 0;
+    return method->server_streams && !method->client_streams;
 }
 
 _Static_assert(LIMIT_WATCHES_PER_CONNECTION < LIMIT_STREAMS_PER_CONNECTION, "other calls need streams, too");

@@ -103,7 +103,7 @@ static void complete_call(struct core_call *call, const struct barrier *barrier)
     if (call->error.code != LAPSE_OK)
         error_set_outcome(&call->error, barrier != NULL && barrier->done ? barrier->outcome : OUTCOME_PENDING,
                           wait->barrier);
-    if (call->error.code == LAPSE_OK || call->op == CORE_REVOKE_FOLLOW)
+    else
         encoded = wait->encode(call, barrier);
     core_call_finish(call, encoded);
 }
@@ -272,16 +272,6 @@ static lapse_result encode_change(struct core_call *call, const struct barrier *
 void barrier_wait_on_change(struct core_call *call, const struct store_outcome *outcome)
 {
     respond_or_wait(call, outcome, "committed", encode_change); /* A change such as a lock revokes nothing. */
-}
-
-static lapse_result encode_followed_revocation(struct core_call *call, const struct barrier *barrier)
-{
-    return PROTO_ENCODE(&call->response, revoke_progress, PROTO_POINT(*call), .barrier = barrier, .last = true);
-}
-
-void barrier_wait_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome)
-{
-    respond_or_wait(call, outcome, "revoked", encode_followed_revocation);
 }
 
 /* --- Inputs that mark a barrier as changed ------------------------------------------------------------------------ */

@@ -38,11 +38,10 @@ void barrier_waits_end(struct barrier_waits *waits);
 void barrier_waits_free(struct barrier_waits *waits);
 
 /* Each function handles a command that this node has applied, and completes its call now or after the wait. The
- * responses are a MutationResponse, a BulkRevokeResponse, a ChangeResponse and a RevokeProgress. */
+ * responses are a MutationResponse, a BulkRevokeResponse and a ChangeResponse. */
 void barrier_wait_on_mutation(struct core_call *call, const struct store_outcome *outcome);
 void barrier_wait_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome);
 void barrier_wait_on_change(struct core_call *call, const struct store_outcome *outcome);
-void barrier_wait_on_followed_revocation(struct core_call *call, const struct store_outcome *outcome);
 /* Cancels the wait of a call whose `is_abandoned` is set. Any thread. */
 void barrier_wait_abandon(struct core_call *call);
 

@@ -50,7 +50,6 @@ const struct core_op_spec core_ops[CORE_OPS] = {
     [CORE_WRITE] = {.on_written = barrier_wait_on_mutation, .abandon = barrier_wait_abandon},
     [CORE_BULK_REVOKE] = {.on_written = barrier_wait_on_bulk_revocation, .abandon = barrier_wait_abandon},
     [CORE_CHANGE] = {.on_written = barrier_wait_on_change, .abandon = barrier_wait_abandon},
-    [CORE_REVOKE_FOLLOW] = {.on_written = barrier_wait_on_followed_revocation, .abandon = barrier_wait_abandon},
     [CORE_END_SESSION] = {.on_written = session_wait_begin},
     [CORE_COMMIT] = {.on_written = respond_with_commit},
     [CORE_SEED_ROLES] = {begin_seed, .on_written = respond_with_commit, .is_internal = true},

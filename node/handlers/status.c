@@ -40,14 +40,6 @@ static void fill_member(const struct core_context *context, const struct replica
     node->level = program.level;
 }
 
-static void fill_warnings(const struct findings *findings, lapse_v1_StatusResponse *message)
-{
-    for (size_t i = 0; i < findings->n && message->warnings_count < ARRAY_LEN(message->warnings); i++)
-        if (finding_specs[findings->list[i].kind].is_in_warnings)
-            finding_copy_summary(findings->list[i].summary, message->warnings[message->warnings_count++],
-                                 sizeof message->warnings[0]);
-}
-
 static lapse_result append_findings(const struct findings *findings, struct buf *response)
 {
     struct wire_writer writer = wire_writer(response);
@@ -93,7 +85,6 @@ static void fill_health(struct core_call *call, lapse_v1_StatusResponse *message
                                  (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0, findings);
     _Static_assert(sizeof message->verdict == DIAGNOSIS_VERDICT_SIZE, "the verdict fits");
     diagnosis_write_verdict(&diagnosis, findings, message->verdict);
-    fill_warnings(findings, message);
 }
 
 static void fill_replica(const struct core_context *context, lapse_v1_StatusResponse *message)

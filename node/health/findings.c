@@ -22,7 +22,7 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
     [FINDING_TWO_VOTERS] = {"two_voters", "voters",
         "Add a third node: " DOCS "replace-node.md"},
     [FINDING_NODE_LEASE_LOST] = {"node_lease_lost", "lease",
-        "Check that node's connection to the leader: " DOCS "alerts.md#lapsenodeleaselost", .is_in_warnings = true},
+        "Check that node's connection to the leader: " DOCS "alerts.md#lapsenodeleaselost"},
     [FINDING_FILES_MISSING] = {"files_missing", "disk",
         "Stop no node. Take a backup, and then replace that node: " DOCS "incidents.md#files-were-deleted"},
     [FINDING_AUDIT_UNWRITABLE] = {"audit_unwritable", "audit",
@@ -38,7 +38,7 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
     [FINDING_HISTORY_LOST] = {"history_lost", "history",
         "Find out why the nodes were rolled back: docs/guides/enforcement.md#recover-from-a-history-mismatch"},
     [FINDING_DISKS_FULL] = {"disks_full", "disk",
-        "Free up disk space: " DOCS "incidents.md#a-disk-is-full", .is_in_warnings = true},
+        "Free up disk space: " DOCS "incidents.md#a-disk-is-full"},
     [FINDING_DISK_LOW] = {"disk_low", "disk",
         "Free up disk space: " DOCS "incidents.md#a-disk-is-full"},
     [FINDING_DISK_FILLING] = {"disk_filling", "disk",
@@ -57,8 +57,7 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
     [FINDING_CERTIFICATE_EXPIRING] = {"certificate_expiring", "certificate",
         "Renew or replace the certificate: " DOCS "certificates.md"},
     [FINDING_CERTIFICATE_REJECTED] = {"certificate_rejected", "certificate",
-        "Correct the files that the node's log names: " DOCS "certificates.md#rejected-certificates",
-        .is_in_warnings = true},
+        "Correct the files that the node's log names: " DOCS "certificates.md#rejected-certificates"},
     [FINDING_POINT_SILENT] = {"point_silent", "point",
         "Check the point's process, and its connection to the nodes. `lapse points` shows the state of each point."},
     [FINDING_POINT_CANNOT_SERVE] = {"point_cannot_serve", "point",
@@ -106,8 +105,7 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
     [FINDING_NO_RECOVERY_KEY] = {"no_recovery_key", "restore",
         "The key cannot be added later. If the cluster is new, create it again with a key: " DOCS "install.md"},
     [FINDING_NO_POLICY] = {"no_policy", "policy",
-        "To restrict this, run: lapse policy example --starter >starter.yaml && lapse policy apply starter.yaml",
-        .is_in_warnings = true},
+        "To restrict this, run: lapse policy example --starter >starter.yaml && lapse policy apply starter.yaml"},
     [FINDING_VERSIONS_DIFFER] = {"versions_differ", "version",
         "Finish the upgrade: " DOCS "upgrade.md"},
     [FINDING_UPGRADE_PENDING] = {"upgrade_pending", "version",
@@ -123,7 +121,8 @@ const char *finding_severity_name(enum finding_severity severity)
     return names[severity];
 }
 
-void finding_copy_summary(const char *summary, char *out, size_t size)
+/* Copies a summary into `out`, and truncates it at a character boundary if it does not fit. */
+static void finding_copy_summary(const char *summary, char *out, size_t size)
 {
     const uint8_t *start = (const uint8_t *)summary, *end = start + strnlen(summary, size - 1);
     size_t len = 0, step;

@@ -79,7 +79,6 @@ enum finding_kind {
 
 struct finding_spec {
     const char *name, *category, *remedy; /* As in lapse.v1.Finding. */
-    bool is_in_warnings;                  /* StatusResponse.warnings repeats it. */
 };
 extern const struct finding_spec finding_specs[FINDING_KINDS];
 
@@ -118,7 +117,5 @@ void findings_free(struct findings *findings);
 
 /* Returns the value of Finding.severity, which is a static string. */
 const char *finding_severity_name(enum finding_severity severity);
-/* Copies a summary into `out`, and truncates it at a character boundary if it does not fit. */
-void finding_copy_summary(const char *summary, char *out, size_t size);
 
 #endif

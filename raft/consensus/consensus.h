@@ -178,7 +178,7 @@ uint64_t consensus_match(const struct consensus *core, uint64_t id);
 const struct consensus_tail *consensus_tail(const struct consensus *core);
 const struct members *consensus_members(const struct consensus *core);
 /* Returns true if `id` is in the current or the last committed configuration. The committed configuration matters
- * because a removal can be lost, and because a leader of 1.0.0-rc.3 can remove itself. */
+ * because a removal can be lost, and because a stored log of 1.0.0-rc.3 can end with its leader's own removal. */
 bool consensus_is_member(const struct consensus *core, uint64_t id);
 
 #endif

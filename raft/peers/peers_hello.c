@@ -193,8 +193,7 @@ static bool is_refused_as_recreated(const struct peers *peers, const struct peer
 {
     char refusal[PEER_REFUSAL_MAX];
     (void)snprintf(refusal, sizeof refusal, "node %llu" PEER_REFUSAL_RECREATED, (unsigned long long)peers->node_id);
-    const uint64_t last_index = max_u64(hello->last_index, hello->position.index); /* 1.0.0-rc.3 has no last_index. */
-    return slice_equal(hello->refusal, slice_str(refusal)) && last_index > peers->found_last_index;
+    return slice_equal(hello->refusal, slice_str(refusal)) && hello->last_index > peers->found_last_index;
 }
 
 /* Closes an outgoing link whose Hello failed a check or contained a refusal, and reports refusals that require

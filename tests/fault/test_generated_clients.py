@@ -241,7 +241,6 @@ def test_a_follower_returns_the_outcome_and_the_barrier_as_details(outcome, code
         for method, request in {
             "Grants/Revoke": waiting(grant_id=grants[0].id, reason="done"),
             "Grants/BulkRevoke": waiting(filter={"resource": "db/1"}, reason="done"),
-            "Grants/RevokeAndFollow": {"revoke": waiting(grant_id=grants[2].id, reason="done")},
             "Locks/Lock": waiting(lock={"kind": "LOCK_RESOURCE", "target": "db/3", "reason": "done"}),
             "Locks/Offboard": waiting(subject="user:dev1", reason="done"),
         }.items():

@@ -28,7 +28,6 @@
     X(RemoveNodeResponse)                                                                                              \
     X(BulkRevokeRequest)                                                                                               \
     X(BulkRevokeResponse)                                                                                              \
-    X(RevokeAndFollowRequest)                                                                                          \
     X(GetBarrierRequest)                                                                                               \
     X(SubscribeRequest)                                                                                                \
     X(SubscribeResponse)                                                                                               \

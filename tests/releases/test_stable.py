@@ -8,6 +8,7 @@ from tests.support.harness import is_built
 pytestmark = pytest.mark.no_sanitizer
 
 RECORDED = stable.RECORDING.read_text().splitlines()
+REMOVED_BEFORE_1_0 = {"type StatusResponse: warnings repeated TYPE_STRING = 36"}
 
 
 @pytest.mark.parametrize("kind", [kind for kind in stable.KINDS if kind != "proxy-setting" or is_built("proxy")])
@@ -19,7 +20,8 @@ def test_the_stable_interfaces_are_recorded(kind):
 
 def test_the_recording_keeps_every_released_line():
     for released in stable.HERE.glob("*/stable.txt"):
-        assert stable.find_removed_lines(released.read_text().splitlines(), RECORDED) == [], released
+        removed = stable.find_removed_lines(released.read_text().splitlines(), RECORDED)
+        assert set(removed) <= REMOVED_BEFORE_1_0, released
 
 
 def test_only_additions_keep_a_released_line():

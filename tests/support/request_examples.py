@@ -132,8 +132,6 @@ EXAMPLES = [
     Example("Grants/Complete", {"grant_id": "$active"}, "dev1"),
     Example("Grants/Revoke", REVOCATION),
     Example("Grants/BulkRevoke", BULK_REVOCATION),
-    Example("Grants/RevokeAndFollow", {"revoke": REVOCATION}),
-    Example("Grants/RevokeAndFollow", {"bulk_revoke": BULK_REVOCATION}),
     Example("Grants/Get", {"grant_id": "$active"}),
     Example("Grants/Check", QUERY, "proxy1"),
     Example("Grants/Explain", QUERY),

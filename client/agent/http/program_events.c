@@ -174,14 +174,10 @@ enum MHD_Result program_events_serve(struct program_events *events, struct MHD_C
     const char *version = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "version");
     if (programs == NULL)
         return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_FAILED_PRECONDITION, NO_PROGRAMS);
-    if (name == NULL)
+    if (name == NULL || version == NULL || atoi(version) < 2)
         return http_respond_error(connection, MHD_HTTP_BAD_REQUEST, LAPSE_INVALID_ARGUMENT,
-                                  "the program name is missing; use GET " PROGRAM_EVENTS_PATH
-                                  "?version=2&program=NAME");
-    if (version == NULL || atoi(version) < 2)
-        return http_respond_error(connection, MHD_HTTP_BAD_REQUEST, LAPSE_INVALID_ARGUMENT,
-                                  "version 1 of the protocol is not supported; add version=2 to the query, and read "
-                                  "the array \"connections\" of each event");
+                                  "the query needs the protocol version and a program name; use "
+                                  "GET " PROGRAM_EVENTS_PATH "?version=2&program=NAME");
     const bool is_chunked = strcmp(http_version, MHD_HTTP_VERSION_1_0) != 0;
     const char *headers = is_chunked ? RESPONSE_HEADERS "Transfer-Encoding: chunked\r\n\r\n"
                                      : RESPONSE_HEADERS "Connection: close\r\n\r\n";

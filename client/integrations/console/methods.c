@@ -25,18 +25,14 @@ const struct console_method *methods_find(struct methods *methods, const char *p
     method = mem_calloc(1, sizeof *method);
     method->schema = schema;
     method->request = schema_find_message(slice_str(schema->request));
-    /* Every write has a request ID. RevokeAndFollow has it in its inner message. */
-    bool changes = request_id_of(method->request) != NULL;
-    for (size_t i = 0; i < method->request->n_fields && !changes; i++)
-        changes =
-            method->request->fields[i].message != NULL && request_id_of(method->request->fields[i].message) != NULL;
+    const bool changes = request_id_of(method->request) != NULL; /* Every write has a request ID. */
     /* A write counts as slow, because it may wait for enforcement points. */
     method->call = (struct call_method){.path = schema->path,
                                         .input = &call_message_codec,
                                         .output = &call_message_codec,
                                         .request_id_offset = changes ? CALL_MESSAGE_REQUEST_ID : CALL_NO_REQUEST_ID,
                                         .takes_time = changes,
-                                        .delivers_once = schema->server_streams && !changes};
+                                        .delivers_once = schema->server_streams};
     STAILQ_INSERT_TAIL(methods, method, entry);
     return method;
 }
@@ -58,35 +54,19 @@ static json_t *get_member(const json_t *object, const struct schema_field *field
     return value != NULL ? value : json_object_getn(object, (const char *)field->json_name.data, field->json_name.len);
 }
 
-/* Returns the object that has the field request_id: `object` itself, a nested object, or NULL. */
-static json_t *find_id_holder(const struct schema_message *message, json_t *object, const struct schema_field **field)
-{
-    *field = request_id_of(message);
-    if (*field != NULL)
-        return object;
-    for (size_t i = 0; i < message->n_fields; i++) {
-        json_t *inner = message->fields[i].message == NULL ? NULL : get_member(object, &message->fields[i]);
-        *field = json_is_object(inner) ? request_id_of(message->fields[i].message) : NULL;
-        if (*field != NULL)
-            return inner;
-    }
-    return NULL;
-}
-
 /* Returns the request ID, and generates one if it is missing. An invalid ID is kept, so that the node rejects it. */
 static const char *ensure_request_id(const struct schema_message *message, json_t *object)
 {
-    const struct schema_field *field;
+    const struct schema_field *field = request_id_of(message);
     char generated[LAPSE_REQUEST_ID_SIZE];
-    json_t *holder = find_id_holder(message, object, &field),
-           *given = holder == NULL ? NULL : get_member(holder, field);
+    json_t *given = field == NULL ? NULL : get_member(object, field);
     bool is_empty = json_is_string(given) && json_string_length(given) == 0;
-    if (holder == NULL || (given != NULL && !json_is_null(given) && !is_empty))
+    if (field == NULL || (given != NULL && !json_is_null(given) && !is_empty))
         return json_string_value(given);
     lapse_request_id_generate(generated);
-    (void)json_object_del(holder, "requestId");
-    CHECK(json_object_set_new(holder, "request_id", json_string(generated)) == 0);
-    return json_string_value(json_object_get(holder, "request_id"));
+    (void)json_object_del(object, "requestId");
+    CHECK(json_object_set_new(object, "request_id", json_string(generated)) == 0);
+    return json_string_value(json_object_get(object, "request_id"));
 }
 
 lapse_result method_read(const struct console_method *method, struct slice text, struct buf *message, json_t **json,

@@ -9,7 +9,7 @@ import unittest
 import jsonschema
 import pytest
 
-from tests.e2e.api.json_api import Api, read_events
+from tests.e2e.api.json_api import Api
 from tests.support.harness import Cluster, eventually, principal, run
 
 pytestmark = pytest.mark.no_sanitizer
@@ -126,7 +126,7 @@ class Calls(unittest.TestCase):
         large.write_text('{"grant_id": "' + "x" * 600_000 + '"}')
         for path, args, status, word in (
             (get, [], 405, "accepts only POST"),
-            ("/lapse.v1.Grants/RevokeAndFollow", [], 405, "accepts only POST"),
+            ("/lapse.v1.Cluster/Standby", [], 405, "accepts only POST"),
             (get, ["-d", "{}"], 415, "application/json"),
             (get, [*sends_json, "-d", "{"], 400, "invalid JSON"),
             (get, [*sends_json, "-d", '{"grant": 1}'], 400, 'no field "grant"'),
@@ -206,15 +206,6 @@ class Calls(unittest.TestCase):
     def test_an_idle_stream_sends_keepalives(self):
         with Api(self.cluster, "auditor").lines("GET", "/lapse.v1.Audit/Tail") as lines:
             self.assertIn(":", (line.strip() for line in lines))
-
-    def test_a_revocation_is_followed_by_post(self):
-        grant = self.active("json/follow")
-        message = {"revoke": {"grant_id": grant["id"], "reason": "found it", "request_id": "json-follow"}}
-        with Api(self.cluster, "operator").lines("POST", "/lapse.v1.Grants/RevokeAndFollow", json=message) as lines:
-            (_, only), (end, status) = read_events(lines)
-        self.assertEqual((end, status["code"]), ("end", "ok"))
-        self.assertEqual((only["last"], only["barrier"]["outcome"]), (True, "OUTCOME_ENFORCED"))
-        self.assertFalse(self.allows("json/follow"))
 
     # --- The OpenAPI document -----------------------------------------------------------------------------------------
 

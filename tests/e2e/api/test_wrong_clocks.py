@@ -53,8 +53,8 @@ class WrongClocks(unittest.TestCase):
             eventually(
                 "the status explains why enforcement points deny all access",
                 lambda: any(
-                    "deny all access: cluster time is unverified" in warning
-                    for warning in cluster.status(cluster.nodes[0]).warnings
+                    "deny all access: cluster time is unverified" in finding.summary
+                    for finding in cluster.status(cluster.nodes[0]).findings
                 ),
             )
 

@@ -19,7 +19,7 @@ class FarRegions(unittest.TestCase):
             for node in cluster.nodes:
                 eventually(f"node {node.id} is ready", node.is_ready)
             # A lease renewal has expired by the time it arrives, and the node must warn operators about that.
-            warnings_text = lambda: " ".join(cluster.status(cluster.followers()[0]).warnings)
+            warnings_text = lambda: " ".join(each.summary for each in cluster.status(cluster.followers()[0]).findings)
             eventually(
                 "a node reports why it cannot renew leases",
                 lambda: "the leader responds too slowly" in warnings_text(),

@@ -339,12 +339,9 @@ class Barrier(unittest.TestCase):
             eventually("the point has the grant", lambda: grant.id in mute.grants)
             request_id = str(uuid.uuid4())
             gone, stays = self.begin(grant, node, request_id), self.begin(grant, node, request_id)
-            end = messages("grants").EndRequest(request_id=request_id, grant_id=grant.id, reason="over")
-            request = messages("grants").RevokeAndFollowRequest(revoke=end)
-            stream = cluster.stub("operator", "Grants", node).RevokeAndFollow(request, timeout=60)
-            self.waits(node, 3)
-            gone.cancel()
             self.waits(node, 2)
+            gone.cancel()
+            self.waits(node, 1)
             eventually(
                 "the metrics show the open barrier",
                 lambda: node.metric("lapse_barriers_open") == 1 and node.metric("lapse_barrier_oldest_seconds") > 0,
@@ -352,8 +349,6 @@ class Barrier(unittest.TestCase):
             self.assertEqual(node.kill(signal.SIGTERM), 0, node.log()[-3000:])
             with refused(self, grpc.StatusCode.UNAVAILABLE, "lapse barrier"):
                 stays.result()
-            with refused(self, grpc.StatusCode.UNAVAILABLE, "lapse barrier"):
-                list(stream)
             node.start()
             cluster.wait_ready()
             cluster.renew("operator", node)

@@ -66,13 +66,13 @@ class Exposures(unittest.TestCase):
     def test_a_revocation_names_the_supervised_units_of_its_own_points(self):
         grant, other = (self.cluster.request_active(resource=f"{name}/db") for name in ("units", "undeclared"))
         with contextlib.ExitStack() as stack:
-            for name, units in ("a", 8), ("b", 8), ("c", 16), ("newer", 1 << 20):
+            for name, units in ("a", 8), ("b", 8), ("c", 32), ("newer", 1 << 20):
                 stack.enter_context(Point(self.cluster, name, scope=["units/*"], supervised_units=units))
             stack.enter_context(Point(self.cluster, "undeclared", scope=["undeclared/*"]))
             self.assertNotIn("upervised", self.lapse("revoke", other.id, "--reason", "done").stdout)
             revoked = self.lapse("revoke", grant.id, "--reason", "done", "--output", "json", user="dev1")
         supervision = json.loads(revoked.stdout)["supervision"]
-        self.assertEqual([each["unit"] for each in supervision], ["DATABASE_BACKEND", "DATABASE_ACCOUNT", "UNKNOWN"])
+        self.assertEqual([each["unit"] for each in supervision], ["DATABASE_BACKEND", "PROCESS_TREE", "UNKNOWN"])
         # The points have left, and the barrier still names their units.
         shown = self.lapse("barrier", grant.id).stdout
         for each in supervision:

@@ -1,5 +1,5 @@
-"""Tests `lapse revoke --progress`, which polls the barrier, and the deprecated method RevokeAndFollow. Both must report
-the same outcome as a revocation that waits at the node."""
+"""Tests `lapse revoke --progress`, which polls the barrier. It must report the same outcome as a revocation that waits
+at the node."""
 
 import contextlib
 import itertools
@@ -8,15 +8,10 @@ import subprocess
 
 import pytest
 
-from tests.support.harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, grpc, messages
+from tests.support.harness import LAPSE, LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually
 from tests.support.point import Point
 
-OUTCOMES = {
-    "ENFORCED": (0, grpc.StatusCode.OK),
-    "PENDING": (4, grpc.StatusCode.DEADLINE_EXCEEDED),
-    "FAILED": (5, grpc.StatusCode.ABORTED),
-    "NOT_ENDED": (7, grpc.StatusCode.ABORTED),
-}
+OUTCOMES = {"ENFORCED": 0, "PENDING": 4, "FAILED": 5, "NOT_ENDED": 7}
 numbers = itertools.count()
 
 
@@ -52,7 +47,7 @@ def test_G5_progress_exits_with_the_code_of_the_outcome(cluster, form, outcome):
         selection = ["--resource", grant.resource] if form == "bulk" else [grant.id]
         timeout = "2s" if outcome == "PENDING" else f"{WAIT_TIMEOUT_S}s"
         command = "revoke", *selection, "--progress", "--timeout", timeout, "--output", "json"
-        done = cluster.lapse("dev1" if form == "requester" else "operator", *command, code=OUTCOMES[outcome][0])
+        done = cluster.lapse("dev1" if form == "requester" else "operator", *command, code=OUTCOMES[outcome])
         eventually("the point has received the revocation", lambda: grant.id not in point.grants)
     assert done.stderr.startswith("committed at revision ")
     if outcome != "PENDING":
@@ -95,37 +90,6 @@ def test_G5_progress_has_the_same_exit_code_if_the_caller_cannot_read_the_barrie
         timeout = "2s" if outcome == "PENDING" else f"{WAIT_TIMEOUT_S}s"
         cluster.lapse("operator", "lock", "subject", grant.subject, "--reason", "test", "--until", "committed")
         try:
-            cluster.lapse("dev1", "revoke", grant.id, "--progress", "--timeout", timeout, code=OUTCOMES[outcome][0])
+            cluster.lapse("dev1", "revoke", grant.id, "--progress", "--timeout", timeout, code=OUTCOMES[outcome])
         finally:
             cluster.lapse("operator", "unlock", f"subject:{grant.subject}")
-
-
-def follow(cluster, user="operator", **what):
-    """Calls RevokeAndFollow at a follower, and returns its messages, its status code and its error message."""
-    request, received = messages("grants").RevokeAndFollowRequest(**what), []
-    stream = cluster.stub(user, "Grants", cluster.followers()[0]).RevokeAndFollow(request, timeout=WAIT_TIMEOUT_S)
-    with contextlib.suppress(grpc.RpcError):
-        for message in stream:
-            received.append(message)
-    return received, stream.code(), stream.details()
-
-
-@pytest.mark.parametrize("outcome", OUTCOMES)
-@pytest.mark.parametrize("form", ["revoke", "bulk_revoke"])
-def test_G5_revoke_and_follow_sends_one_message_and_the_status_of_the_outcome(cluster, form, outcome):
-    """The request omits `wait`, which this method treats as ENFORCED."""
-    with guarded_grant(cluster, outcome) as (grant, point):
-        request = {"grant_id": grant.id} if form == "revoke" else {"filter": {"resource": grant.resource}}
-        (only,), code, details = follow(cluster, **{form: request | {"wait_ms": 2000 if outcome == "PENDING" else 0}})
-    assert only.last and only.epoch > 0 and only.barrier.id == only.revision and only.barrier.points == 2
-    assert only.barrier.outcome == messages("grant").Outcome.Value(f"OUTCOME_{outcome}")
-    assert code == OUTCOMES[outcome][1], details
-    assert outcome == "ENFORCED" or (details.startswith(outcome.replace("_", " ")) and point.name in details), details
-
-
-def test_revoke_and_follow_sends_no_message_if_it_revokes_nothing(cluster):
-    request = {"grant_id": cluster.request_active(resource="unguarded/db").id}
-    assert follow(cluster)[:2] == ([], grpc.StatusCode.INVALID_ARGUMENT)
-    assert follow(cluster, "outsider", revoke=request)[:2] == ([], grpc.StatusCode.PERMISSION_DENIED)
-    assert follow(cluster, revoke=request)[1] == grpc.StatusCode.OK
-    assert follow(cluster, revoke=request)[:2] == ([], grpc.StatusCode.FAILED_PRECONDITION)

@@ -337,7 +337,11 @@ class Starter(unittest.TestCase):
             "all nodes have the same state",
             lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1,
         )
-        self.assertEqual([*cluster.status(first).warnings], [])
+
+        def has_finding():
+            return any(finding.name == "no_policy" for finding in cluster.status(first).findings)
+
+        self.assertFalse(has_finding())
 
         def wide():
             return cluster.request_active(resource="*", duration_ms=30 * 86_400_000)
@@ -368,7 +372,7 @@ class Starter(unittest.TestCase):
         cluster.wait_ready()
         eventually(
             "the log and the metric report the missing policy",
-            lambda: reported in first.log() and first.metric("lapse_no_policy") == 1,
+            lambda: reported in first.log() and first.metric("lapse_no_policy") == 1 and has_finding(),
         )
         old = wide()
         self.assertNotIn(reported, cluster.output("dev1", "cluster", "status"))
@@ -381,5 +385,5 @@ class Starter(unittest.TestCase):
         self.assertEqual(cluster.grants("dev1", "Get", grant_id=old.id).grant.state, ACTIVE)
         eventually(
             "the warning is cleared",
-            lambda: first.metric("lapse_no_policy") == 0 and not cluster.status(first).warnings,
+            lambda: first.metric("lapse_no_policy") == 0 and not has_finding(),
         )

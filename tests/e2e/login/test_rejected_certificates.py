@@ -43,7 +43,8 @@ class Rejected(unittest.TestCase):
         with socket.create_connection((node.host, cluster.login_ports[0])) as connection:
             context.wrap_socket(connection, server_hostname=node.host).close()
         status = json.loads(cluster.output("operator", "cluster", "status", "--output", "json"))
-        self.assertRegex(" ".join(status["warnings"]), "node1.pem: the certificate's issuer is not in the CA file")
+        summaries = " ".join(finding["summary"] for finding in status["findings"])
+        self.assertRegex(summaries, "node1.pem: the certificate's issuer is not in the CA file")
         checked = run(LAPSED, *node.flags(), "--check-config", check=False)
         self.assertNotEqual(checked.returncode, 0)
         self.assertIn("issuer is not in the CA file", checked.stderr)

@@ -95,11 +95,6 @@ static void seed_enforcement(void)
     SEED(BulkRevokeRequest, "revoke-matching", .request_id = "r-8", .has_filter = true,
          .filter = {.ticket = "T-1", .states_count = 1, .states = {lapse_v1_GrantState_ACTIVE}}, .reason = "closed",
          .wait = lapse_v1_WaitLevel_RECEIVED);
-    SEED(RevokeAndFollowRequest, "revoke-and-follow", .which_what = lapse_v1_RevokeAndFollowRequest_revoke_tag,
-         .what.revoke = {.request_id = "r-9", .grant_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z"});
-    SEED(RevokeAndFollowRequest, "revoke-matching-and-follow",
-         .which_what = lapse_v1_RevokeAndFollowRequest_bulk_revoke_tag,
-         .what.bulk_revoke = {.has_filter = true, .filter = {.subject = "user:dev1"}});
     SEED(BulkRevokeResponse, "revoke-matching-answer", .epoch = 1, .revision = 300, .has_barrier = true,
          .barrier = {.id = 300,
                      .revision = 310,

@@ -186,13 +186,7 @@ class Calls(WithCluster):
         self.assertEqual(
             dev.call("Grants/Get", grant_id=asked["id"])["grant"]["approvals"][0]["approver"], "user:oncall"
         )
-        received = [
-            data
-            for _, kind, data in operator.events(
-                "Grants/RevokeAndFollow", {"revoke": {"grant_id": asked["id"], "reason": "found it"}}
-            )
-        ]
-        self.assertEqual(received[-1]["code"], "ok", received)
+        operator.call("Grants/Revoke", grant_id=asked["id"], reason="found it")
         self.assertEqual(dev.call("Grants/Get", grant_id=asked["id"])["grant"]["reason"], "found it")
 
     def test_invalid_calls_return_the_same_errors_as_a_node(self):

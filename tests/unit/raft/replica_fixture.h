@@ -117,7 +117,7 @@ struct fixture_read {
 void fixture_read(struct fixture_node *node, struct fixture_read *read, int64_t timeout_ms);
 /* Writes `n` roles through a node and waits for all. */
 void fixture_fill(struct fixture_node *node, uint32_t n, uint32_t first_principal);
-/* Makes the leader append its own removal, as a leader of 1.0.0-rc.3 can in a mixed cluster. */
+/* Makes the leader append its own removal, which a stored log of 1.0.0-rc.3 can contain. */
 void fixture_remove_leader(struct fixture_node *leader);
 
 /* Returns a cluster of three voters with an elected leader. */

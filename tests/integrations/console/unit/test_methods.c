@@ -56,18 +56,6 @@ Test(console_methods, a_change_gets_a_request_id_and_keeps_one_that_it_has)
     json_decref(given.told);
 }
 
-Test(console_methods, a_streamed_change_has_a_nested_request_id)
-{
-    struct read read = read_arguments("/lapse.v1.Grants/RevokeAndFollow", "{\"revoke\": {\"grant_id\": \"G\"}}");
-    const json_t *revoke = json_object_get(read.told, "revoke");
-    expect_eq(strlen(read.request_id), 36);
-    expect_str_eq(text_of(revoke, "request_id"), read.request_id);
-    json_decref(read.told);
-    read = read_arguments("/lapse.v1.Grants/RevokeAndFollow", "{}");
-    expect_str_eq(read.request_id, "", "the request has no target, and no field for a request ID");
-    json_decref(read.told);
-}
-
 Test(console_methods, read_only_calls_are_forwarded_unchanged)
 {
     struct read read = read_arguments("/lapse.v1.Grants/List", "");

@@ -33,9 +33,9 @@ Test(service_parse, without_a_deadline_the_requested_wait_applies_within_bounds)
 
 static const char *const some_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z";
 
-static lapse_result parse_request(enum core_op op, int wait, uint32_t wait_ms, struct core_call *copy)
+static lapse_result parse_request(int wait, uint32_t wait_ms, struct core_call *copy)
 {
-    struct core_call *call = core_call_new(op, "user:ops", 1000);
+    struct core_call *call = core_call_new(CORE_WRITE, "user:ops", 1000);
     lapse_v1_EndRequest message = {.wait = (lapse_v1_WaitLevel)wait, .wait_ms = wait_ms};
     struct lapse_error error = {0};
     strcpy(message.grant_id, some_id);
@@ -50,16 +50,14 @@ Test(service_parse, the_wait_level_is_validated)
 {
     struct core_call call;
     int64_t before_us = clock_boot_us();
-    expect_eq(parse_request(CORE_WRITE, ENFORCED, 0, &call).code, LAPSE_OK);
+    expect_eq(parse_request(ENFORCED, 0, &call).code, LAPSE_OK);
     expect_eq(call.state.wait.level, ENFORCED);
     expect_geq(call.state.wait.until_us, before_us + 950 * 1000);
-    expect_eq(parse_request(CORE_WRITE, 0, 0, &call).code, LAPSE_OK);
+    expect_eq(parse_request(0, 0, &call).code, LAPSE_OK);
     expect_eq(call.state.wait.level, 0);
-    expect_eq(parse_request(CORE_WRITE, 3, 0, &call).code, LAPSE_INVALID_ARGUMENT);
-    expect_eq(parse_request(CORE_WRITE, -1, 0, &call).code, LAPSE_INVALID_ARGUMENT);
-    expect_eq(parse_request(CORE_WRITE, 0, 5, &call).code, LAPSE_INVALID_ARGUMENT);
-    expect_eq(parse_request(CORE_REVOKE_FOLLOW, 0, 5, &call).code, LAPSE_OK);
-    expect_eq(call.state.wait.level, ENFORCED, "RevokeAndFollow always waits");
+    expect_eq(parse_request(3, 0, &call).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(parse_request(-1, 0, &call).code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(parse_request(0, 5, &call).code, LAPSE_INVALID_ARGUMENT);
 }
 
 Test(service_parse, a_bulk_revocation_carries_its_filter)

@@ -572,28 +572,6 @@ Test(barrier_wait, a_bulk_revocation_completes_after_its_scan_and_its_points)
     core_call_free(call);
 }
 
-/* --- RevokeAndFollow ---------------------------------------------------------------------------------------------- */
-
-Test(barrier_wait, revoke_and_follow_responds_once_with_the_barrier_also_after_a_timeout)
-{
-    point("edge-1");
-    const struct store_outcome outcome = revoke_grant(active_grant());
-    bool answered;
-    struct core_call *call = new_call(CORE_REVOKE_FOLLOW, ENFORCED, 1000, &answered);
-    barrier_wait_on_followed_revocation(call, &outcome);
-    struct lease_progress_point points[] = {progress_point("edge-1", WAITING, 3000)};
-    report_progress(outcome.revision, points, 1);
-    expect_not(answered);
-    advance_time(1000);
-    expect(answered);
-    expect_error(call, LAPSE_DEADLINE_EXCEEDED, "not confirmed by edge-1");
-    lapse_v1_RevokeProgress message = lapse_v1_RevokeProgress_init_zero;
-    expect(lapse_is_ok(proto_decode(lapse_v1_RevokeProgress_fields, buf_slice(&call->response), &message, NULL)));
-    expect(message.last && message.barrier.id == outcome.revision && !message.barrier.done);
-    expect_eq(follows, 0);
-    core_call_free(call);
-}
-
 /* --- limits and cancellation -------------------------------------------------------------------------------------- */
 
 Test(barrier_wait, a_client_that_disconnects_frees_its_wait)
@@ -684,8 +662,7 @@ Test(barrier_wait, G8_the_response_to_a_retry_is_built_in_a_turn_of_its_caller)
         enum lapse_code code;
     } cases[] = {{CORE_WRITE, lapse_v1_WaitLevel_COMMITTED, barrier_wait_on_mutation, LAPSE_OK},
                  {CORE_WRITE, ENFORCED, barrier_wait_on_mutation, LAPSE_ABORTED},
-                 {CORE_CHANGE, ENFORCED, barrier_wait_on_change, LAPSE_ABORTED},
-                 {CORE_REVOKE_FOLLOW, ENFORCED, barrier_wait_on_followed_revocation, LAPSE_ABORTED}};
+                 {CORE_CHANGE, ENFORCED, barrier_wait_on_change, LAPSE_ABORTED}};
     const struct random_id instance = point_that_ends("edge-1", TERMINATION_NONE);
     const struct store_outcome outcome = revoke_grant(active_grant());
     record_receipt(outcome.revision, instance, RECEIPT_ENFORCED);

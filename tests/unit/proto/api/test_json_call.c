@@ -62,9 +62,9 @@ Test(json_call, a_method_is_found_by_its_path)
 }
 
 /* Browsers may repeat a GET at any time. */
-Test(json_call, a_mutating_stream_is_marked_as_such)
+Test(json_call, only_a_stream_that_declares_no_side_effects_is_read_only)
 {
-    expect(!find_method("/lapse.v1.Grants/RevokeAndFollow")->reads_only);
+    expect(!find_method("/lapse.v1.Cluster/Standby")->reads_only);
     expect(find_method("/lapse.v1.Audit/Tail")->reads_only);
     expect(find_method("/lapse.v1.Audit/Evidence")->reads_only);
 }

@@ -63,7 +63,7 @@ static void on_watch(struct grpc_call *call, struct slice message)
 static const struct grpc_method methods[] = {
     {.path = "/lapse.v1.Grants/Get", .on_message = on_get, .on_close = on_close, .flag = "lapse-stale"},
     {.path = "/lapse.v1.Grants/Watch", .server_streams = true, .on_message = on_watch, .on_close = on_close},
-    {.path = "/lapse.v1.Grants/RevokeAndFollow", .server_streams = true, .on_message = on_watch, .on_close = on_close},
+    {.path = "/lapse.v1.Cluster/Standby", .server_streams = true, .on_message = on_watch, .on_close = on_close},
     {.path = "/lapse.v1.Enforcement/Subscribe", .client_streams = true, .server_streams = true},
 };
 
@@ -255,7 +255,7 @@ Test(json_transcoder, a_web_page_is_refused)
 Test(json_transcoder, http_violations_get_http_errors)
 {
     const char *const get[] = {GET("/lapse.v1.Grants/Get"), NULL};
-    const char *const revoke[] = {GET("/lapse.v1.Grants/RevokeAndFollow"), NULL};
+    const char *const standby[] = {GET("/lapse.v1.Cluster/Standby"), NULL};
     const char *const put[] = {":method",    "PUT", ":scheme", "https", ":path", "/lapse.v1.Grants/Watch",
                                ":authority", "x",   JSON,      NULL};
     const char *const form[] = {POST("/lapse.v1.Grants/Get"), "content-type", "text/plain", NULL};
@@ -264,7 +264,7 @@ Test(json_transcoder, http_violations_get_http_errors)
     const char *const path[] = {POST("/lapse.v1.Grants/Gte"), JSON, NULL};
     const char *const both[] = {POST("/lapse.v1.Enforcement/Subscribe"), JSON, NULL};
     expect_refusal(get, NULL, ":status: 405\n", "accepts only POST");
-    expect_refusal(revoke, NULL, "allow: POST\n", "accepts only POST");
+    expect_refusal(standby, NULL, "allow: POST\n", "accepts only POST");
     expect_refusal(put, "{}", "allow: GET, POST\n", "accepts only GET, POST");
     expect_refusal(form, "{}", ":status: 415\n", "application/json");
     expect_refusal(none, "{}", ":status: 415\n", "application/json");

@@ -307,7 +307,7 @@ Test(agent_programs, access_requires_a_connection_that_can_be_terminated)
     (void)close(stream.fd);
 }
 
-Test(agent_programs, version_1_is_rejected_and_confirms_no_connection)
+Test(agent_programs, a_stream_without_the_version_is_rejected_and_confirms_no_connection)
 {
     static const char *const queries[] = {"program=proxy", "version=1&program=proxy", "version=&draining=proxy"};
     char id[33], request[128];
@@ -319,7 +319,7 @@ Test(agent_programs, version_1_is_rejected_and_confirms_no_connection)
                        queries[i]);
         stream = send_request(request);
         read_until(&stream, "HTTP/1.1 400 ");
-        read_until(&stream, "add version=2");
+        read_until(&stream, "?version=2&program=NAME");
         (void)close(stream.fd);
     }
     expect_eq(guard.n_open, 1);
