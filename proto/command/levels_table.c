@@ -7,7 +7,7 @@
 #include "proto/command/command.h"
 #include "proto/command/levels.h"
 
-#define LEVEL_NEWEST LEVEL_SIXTH
+#define LEVEL_NEWEST LEVEL_SEVENTH
 
 /* The number of fields, in all messages that a command can contain, that every supported level allows. It excludes the
  * attributes of a grant, which declare their levels in the schema (docs/internals/add-a-field.md). */

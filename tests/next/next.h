@@ -12,7 +12,7 @@
 
 #include <stdint.h>
 
-#define NEXT_LEVEL 7u
+#define NEXT_LEVEL 8u
 #define THIS_LEVEL (NEXT_LEVEL - 1)
 /* The number of the command, of the event, and of the event's field. */
 #define NEXT_NUMBER 120u

@@ -241,7 +241,7 @@ class DocumentsTest(unittest.TestCase):
             harness.run(harness.LAPSED, *reader.take("lapsed inspect").split()[1:], cwd=reader.work).stdout,
         )
         reader.commands.append(next(documents.commands(documents.block("docs/operations/upgrade.md", "--dry-run"))))
-        self.assertIn("feature level 6", reader.run_command("lapse cluster upgrade"))
+        self.assertIn("feature level 7", reader.run_command("lapse cluster upgrade"))
         reader.assert_all_commands_ran()
 
     def test_locks_commands_work(self):
