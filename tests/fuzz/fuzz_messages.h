@@ -28,6 +28,7 @@
     X(RemoveNodeResponse)                                                                                              \
     X(BulkRevokeRequest)                                                                                               \
     X(BulkRevokeResponse)                                                                                              \
+    X(ResolveExposureRequest)                                                                                          \
     X(GetBarrierRequest)                                                                                               \
     X(SubscribeRequest)                                                                                                \
     X(SubscribeResponse)                                                                                               \
@@ -36,8 +37,7 @@
     X(EndSessionRequest)                                                                                               \
     X(PreviewRequest)                                                                                                  \
     X(PreferRequest)                                                                                                   \
-    X(ListExposuresRequest)                                                                                            \
-    X(ResolveExposureRequest)
+    X(ListExposuresRequest)
 
 /* Decoders that have callbacks or are handwritten share the number 0. */
 enum fuzz_message {
