@@ -53,6 +53,10 @@ test_packages=("${core_test_packages[@]}" default-jdk-headless libpostgresql-jdb
 # The package of a PostgreSQL extension has the server's version in its name.
 if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test_packages+=(postgresql-15-repack); fi
 if grep -qsx VERSION_CODENAME=trixie /etc/os-release; then test_packages+=(postgresql-17-repack); fi
+# scripts/lint needs these packages for new files. Debian 12 has this release of clang-tidy in its security suite.
+clang_tidy=clang-tidy-22
+test_packages+=(python3-pip)
+if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test_packages+=("$clang_tidy"); fi
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
 # The packages that only lapse-bench needs: the peer systems.
@@ -255,15 +259,19 @@ run_pytest() {
   /usr/bin/python3 -u -m pytest -v --capture=no "$@"
 }
 
+# Runs a command that downloads files. In a test, it undoes tests/support/isolate.sh, because the command needs the machine's
+# network and its TLS settings. Only root can leave the test's network. with_machine_network COMMAND...
+with_machine_network() {
+  [ -z "${LAPSE_NETWORK:-}" ] || set -- env -u OPENSSL_CONF "$@"
+  if [ "${LAPSE_NETWORK:-}" = own ]; then
+    if [ "$(id -u)" -eq 0 ]; then set -- nsenter --net="$LAPSE_MACHINE_NETWORK" "$@"; else set -- env npm_config_offline=true "$@"; fi
+  fi
+  "$@"
+}
+
 # Runs "npm install" with the given arguments, also from a test.
 npm_install() {
-  local npm=(npm)
-  # Undo tests/support/isolate.sh, because the download needs the machine's network and its TLS settings.
-  [ -z "${LAPSE_NETWORK:-}" ] || npm=(env -u OPENSSL_CONF npm)
-  if [ "${LAPSE_NETWORK:-}" = own ]; then
-    if [ "$(id -u)" -eq 0 ]; then npm=(nsenter --net="$LAPSE_MACHINE_NETWORK" "${npm[@]}"); else npm+=(--offline); fi
-  fi
-  "${npm[@]}" install --silent --no-audit --no-fund "$@"
+  with_machine_network npm install --silent --no-audit --no-fund "$@"
 }
 
 # Installs npm packages for a test into BUILD/NAME, unless they are already there. Exits with 77 (skipped) if the download fails.

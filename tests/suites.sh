@@ -10,8 +10,9 @@
 #
 #     minimal  the packages of scripts/setup --quick-tests, and a build without optional features
 #     tools    the compilers, libraries and servers of scripts/setup --tests
+#     configuration  tools, and a configured build/
 #     build    tools, and the optimized programs in build/
-#     npm      packages from npm; the tests are skipped if npm cannot fetch them
+#     npm      packages from npm, and the linters from PyPI; the tests are skipped if they cannot be fetched
 #     bench    the systems that the benchmark compares Lapse with (scripts/setup --bench)
 #     debs     the Debian packages of Lapse in build-packages/ (scripts/package)
 #     root     root privileges; the chaos tests and some e2e, fault and unit tests also require them
@@ -31,7 +32,8 @@ suite fault      --full  'build npm'   'Attacks, partitions and failing disks ag
 suite chaos      --full  'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
 suite sessions   --full  'root build npm' 'Random sessions at real agents, for a minute' tests/sessions/run.sh
 suite repository --full  'build'       'Includes, links, documents and the test runner'
-suite lint       --full  'npm'         'Formatters and linters for C, Python, shell and JavaScript' scripts/lint
+suite lint       --full  'configuration npm' 'Formatters, linters and type checkers' scripts/lint
+suite linters    --full  'npm'         'Planted findings in new and moved files, against scripts/lint' tests/repository/test_linters.py
 suite seeds      --all   'build'       'The simulations of the guarantees with new seeds'
 suite libfuzzer  --all   'tools'       'Every fuzz target under libFuzzer' tests/fuzz/libfuzzer.sh
 suite enumerations --all 'root build'  'Every method, field or combination of which --full tests a sample'

@@ -29,6 +29,7 @@ jobs:
       - run: apt-get update && apt-get install --yes ca-certificates git libatomic1
       - uses: actions/checkout@v4
         with:
+          fetch-depth: 0 # scripts/lint derives the list of new files from the history.
           persist-credentials: false
       - run: git config --system --add safe.directory "$PWD"
       - uses: actions/setup-go@v6

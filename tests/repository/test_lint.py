@@ -1,57 +1,36 @@
 """Tests scripts/lint on a small temporary repository."""
 
-import os
-import pathlib
 import re
-import shutil
 import subprocess
 import tempfile
 import unittest
 
 import pytest
 
-from tests.support.harness import ROOT
+from tests.repository.lint_repository import Repository
 
-COPIED = "scripts/lint", "scripts/lib.sh", ".clang-format", ".prettierrc.yaml", ".shellcheckrc", "pyproject.toml"
 UNFORMATTED = {"a.c": "int  a;\n", "a.py": "a=1\n", "a b.js": "let  a\n"}
 
 
-class Repository:
-    def __init__(self, directory):
-        self.dir = pathlib.Path(directory)
-        (self.dir / "scripts").mkdir()
-        for name in COPIED:
-            shutil.copy(ROOT / name, self.dir / name)
-        # Every release of black formats these files alike, so the tests also run on a system with another release.
-        installed = re.search(r"[\d.]+", subprocess.getoutput("black --version 2>/dev/null") or "0")[0]
-        script = self.dir / "scripts/lint"
-        script.write_text(re.sub(r"(?m)^black_version=.*", f"black_version={installed}", script.read_text()))
-        # Share the installation of prettier with the source tree.
-        (ROOT / "build").mkdir(exist_ok=True)
-        (self.dir / "build").symlink_to(ROOT / "build")
-        self.write({".gitignore": "/build\n/scripts\n/ignored.c\n", "ignored.c": "int  a;\n"})
-        subprocess.run(["git", "init", "--quiet", self.dir], check=True)
-
-    def write(self, files):
-        for name, content in files.items():
-            (self.dir / name).write_text(content, encoding="utf-8")
-
-    def lint(self, *args):
-        environment = {**os.environ, "PATH": f"{self.dir}/scripts:{os.environ['PATH']}"}
-        return subprocess.run([self.dir / "scripts/lint", *args], env=environment, capture_output=True, text=True)
+def create_repository(directory):
+    """Returns an empty repository, in which the files of these tests will be old and untracked."""
+    names = *UNFORMATTED, "a.h", "first", "second"
+    repository = Repository(directory, dict.fromkeys(names, ""))
+    repository.git("rm", "--quiet", *names)
+    return repository
 
 
 @pytest.fixture(scope="module", autouse=True)
 def installed_linters():
     with tempfile.TemporaryDirectory() as empty:
-        probe = Repository(empty).lint()
+        probe = create_repository(empty).lint()
     if probe.returncode == 77:
         pytest.skip(" ".join(probe.stdout.split()))
 
 
 class Lint(unittest.TestCase):
     def setUp(self):
-        self.repository = Repository(self.enterContext(tempfile.TemporaryDirectory()))
+        self.repository = create_repository(self.enterContext(tempfile.TemporaryDirectory()))
 
     def assert_lint(self, *args, code, failed=()):
         result = self.repository.lint(*args)
@@ -88,6 +67,11 @@ class Lint(unittest.TestCase):
     def test_a_damaged_repository_does_not_pass(self):
         self.repository.write({".git/index": "damaged"})
         self.assertIn("cannot list the source files", self.assert_lint(code=1))
+
+    def test_a_shallow_clone_does_not_pass(self):
+        self.repository.commit()
+        self.repository.write({".git/shallow": self.repository.git("rev-parse", "HEAD")})
+        self.assertIn("git fetch --unshallow", self.assert_lint(code=1, failed=["new-files"]))
 
     def test_invalid_arguments_are_rejected(self):
         self.assertIn("invalid arguments", self.assert_lint("--fix", "a.c", code=1))
