@@ -145,14 +145,28 @@ void consensus_early_skip_delay(struct consensus *core, uint64_t candidate)
     set_timeout(core, early->delay_ms);
 }
 
-void consensus_early_restart_delay(struct consensus *core, uint64_t candidate, uint64_t term)
+/* Returns the position of the candidate in `granted`, or `n_granted` if it has none. */
+static uint32_t find_granted(const struct early_election *early, uint64_t candidate)
 {
-    struct early_election *early = &core->early;
     uint32_t i = 0;
     while (i < early->n_granted && early->granted[i].candidate != candidate)
         i++;
+    return i;
+}
+
+bool consensus_early_has_waited_for(const struct consensus *core, uint64_t candidate, uint64_t term)
+{
+    const struct early_election *early = &core->early;
+    const uint32_t i = find_granted(early, candidate);
+    return early->until_ms != 0 && i < early->n_granted && early->granted[i].term >= term;
+}
+
+void consensus_early_restart_delay(struct consensus *core, uint64_t candidate, uint64_t term)
+{
+    struct early_election *early = &core->early;
+    const uint32_t i = find_granted(early, candidate);
     if (early->until_ms == 0 || core->raft.state == RAFT_LEADER || i == ARRAY_LEN(early->granted) ||
-        (i < early->n_granted && early->granted[i].term >= term))
+        consensus_early_has_waited_for(core, candidate, term))
         return;
     early->granted[i] = (struct granted_pre_vote){candidate, term};
     early->n_granted = max_u32(early->n_granted, i + 1);

@@ -170,6 +170,8 @@ void consensus_early_skip_delay(struct consensus *core, uint64_t candidate);
 /* Reports that this node has granted a pre-vote for `term`. During an early election, the candidate then gets time to
  * win before this node campaigns. A repeated request has no effect, because the candidate may receive nothing. */
 void consensus_early_restart_delay(struct consensus *core, uint64_t candidate, uint64_t term);
+/* Returns true if the current early election has already given the candidate that time for `term`. */
+bool consensus_early_has_waited_for(const struct consensus *core, uint64_t candidate, uint64_t term);
 /* Updates the early election state. Call it after every step. */
 void consensus_early_watch(struct consensus *core, int64_t now_ms);
 

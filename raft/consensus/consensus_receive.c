@@ -34,8 +34,9 @@ static bool resolve_pre_vote_tie(struct consensus *core, int64_t now_ms, uint64_
     if (has_won)
         return from > core->options.node_id && now_ms - core->early.pre_vote_ms < core->early.spread_ms / 2;
     /* Among five nodes, the loser could get a majority without the winner, so it abandons its pre-vote. It does so once
-     * per term, because the winner may be unable to receive responses. */
-    if (message->vote_request.term > raft->current_term && election->yielded_term != message->vote_request.term) {
+     * per term, and not for a winner that has already had its turn, which may be unable to receive responses. */
+    if (message->vote_request.term > raft->current_term && election->yielded_term != message->vote_request.term &&
+        !consensus_early_has_waited_for(core, from, message->vote_request.term)) {
         election->yielded_term = message->vote_request.term;
         election->has_yielded = true;
     }
