@@ -1,8 +1,8 @@
 """Records the formats of the version in build/ (or $LAPSE_BUILD) as tests/releases/VERSION/, and replaces an existing
 recording of that version.
 
-Run `/usr/bin/python3 -m tests.releases.record` once for each release, on Debian 12 (x86-64), after scripts/build.
-README.md in this directory describes the files."""
+Run `/usr/bin/python3 -m tests.releases.record` once for each release, as root on Debian 12 (x86-64), after
+scripts/build. README.md in this directory describes the files."""
 
 import argparse
 import importlib
@@ -14,13 +14,10 @@ import struct
 import tarfile
 import tempfile
 
-from tests.releases import interfaces, wire
-from tests.releases.recording import HERE, PEER_ADDRESSES, RecordedCluster, is_allowed
+from tests.releases import client_files, interfaces, plan_files, point_files, wire
+from tests.releases.recording import HERE, PEER_ADDRESSES, START_S, RecordedCluster, is_allowed, write_json
 from tests.support.harness import BUILD, LAPSED, eventually, free_ports, generated, prepare_process, run
 
-# Twenty minutes after the generated commands (T0 in tests/unit/store/store_fixture.h). Their short deadlines have
-# passed, so the state is stable.
-START_S = 1767225600 + 20 * 60
 FRAME_HEADER = struct.Struct("<4xI8x")  # Extracts the length of the body (raft/log/log_frame.h).
 SUBJECT = "user:requester1"
 # The lowest priority comes first, so that no generated policy decides the recorded requests.
@@ -37,14 +34,12 @@ rules:
 """
 # Commands whose JSON output must stay compatible. They run on the recorded data directory.
 QUERIES = ["list", "locks", "policy list", "issuer list", "account list", "cluster roles list"]
+# The further recordings of stored data. Each function writes NAME.tar.xz, and possibly NAME.json, into a directory.
+RECORDERS = {"client": client_files.record, "plan": plan_files.record, "points": point_files.record}
 
 
 def write_steps(path, steps):
     path.write_text("".join(json.dumps(step) + "\n" for step in steps))
-
-
-def write_json(path, value):
-    path.write_text(json.dumps(value, indent=1) + "\n")
 
 
 def request_access(cluster, resource, approve=True):
@@ -213,11 +208,15 @@ def record_peer(release, expected, snapshot):
         }
 
 
-def main():
-    argparse.ArgumentParser(description=__doc__).parse_args()
-    prepare_process()
+def add_missing_recordings(target):
+    for name, record in RECORDERS.items():
+        if not (target / f"{name}.tar.xz").exists():
+            record(target)
+            print(f"recorded {target / name}.tar.xz")
+
+
+def record_release(target):
     run("ninja", "-C", BUILD, "node/lapsed", "client/lapse", "tests/releases/make-history")
-    target = HERE / run(LAPSED, "--version").stdout.split()[1]
     with tempfile.TemporaryDirectory() as temporary:
         release, schema = pathlib.Path(temporary, "release"), interfaces.compile_schema()
         release.mkdir()
@@ -228,9 +227,28 @@ def main():
         expected = record_files(release)
         record_api(release, expected)
         write_steps(release / "peer.jsonl", [record_peer(release, expected, snapshot) for snapshot in (False, True)])
+        for record in RECORDERS.values():
+            record(release)
         shutil.rmtree(target, ignore_errors=True)
         shutil.copytree(release, target)
     print(f"recorded {target}")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument(
+        "--missing",
+        action="store_true",
+        help="only add the kinds of recording that a published release lacks; LAPSE_BUILD is a build of that release",
+    )
+    options = parser.parse_args()
+    prepare_process()
+    (BUILD / "tests").mkdir(exist_ok=True)  # The harness keeps its stubs there, also in a build without tests.
+    target = HERE / run(LAPSED, "--version").stdout.split()[1]
+    if options.missing:
+        add_missing_recordings(target)
+    else:
+        record_release(target)
 
 
 if __name__ == "__main__":

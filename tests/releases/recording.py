@@ -3,8 +3,10 @@ them."""
 
 import contextlib
 import json
+import math
 import os
 import pathlib
+import re
 import shutil
 import signal
 import tarfile
@@ -15,13 +17,32 @@ from tests.support.harness import FAKETIME, LAPSE, LAPSED, LONG_LEASES, Cluster,
 from tests.support.proxies import Process, fetch
 
 HERE = pathlib.Path(__file__).resolve().parent
-RELEASES = sorted(path for path in HERE.glob("[0-9]*") if path.is_dir())
-# The releases that may run beside the current version. The others keep only a raised data directory.
-SUPPORTED_RELEASES = [release for release in RELEASES if (release / "peer.jsonl").exists()]
+
+
+def rank_version(version):
+    """Returns the sort key of a version. A candidate, such as 1.0.0~rc.4, precedes its release."""
+    release, _, candidate = version.partition("~rc.")
+    return [*map(int, release.split(".")), int(candidate) if candidate else math.inf]
+
+
+RELEASES = sorted((path for path in HERE.glob("[0-9]*") if path.is_dir()), key=lambda path: rank_version(path.name))
+# The releases whose stored data the current version opens. The earlier ones keep only a raised data directory.
+SUPPORTED_RELEASES = [release for release in RELEASES if rank_version(release.name) >= rank_version("1.0.0~rc.3")]
+PREVIOUS_VERSION = re.search(r"^previous_version=(.*)$", (HERE / "previous.sh").read_text(), re.M)[1]
+# The releases that may run beside the current version: the previous one, and the current one once it is recorded.
+ADJACENT_RELEASES = [release for release in RELEASES if rank_version(release.name) >= rank_version(PREVIOUS_VERSION)]
+# Twenty minutes after the generated commands (T0 in tests/unit/store/store_fixture.h). Their short deadlines have
+# passed, so the state is stable.
+START_S = 1767225600 + 20 * 60
 # The peer addresses are part of the recorded Raft configuration, so they cannot be chosen for each run. The nodes
 # listen on other ports.
 PEER_ADDRESSES = {1: ("127.0.0.1", 19401), 2: ("127.0.0.1", 19402)}
 USERS = {"ops": "user/ops", "requester1": "user/requester1", "oncall": "user/oncall", "proxy1": "workload/proxy1"}
+ROLES = {
+    "user:requester1": ["requester"],
+    "user:oncall": ["approver"],
+    "spiffe://example.org/workload/proxy1": ["enforcer", "--scope", "*"],
+}
 SETTINGS = {**LONG_LEASES, "raft-segment-bytes": "4MiB", "raft-disk-reserve-bytes": 0, "audit-reserve-bytes": 0}
 
 AGENT_CONFIG = """
@@ -44,6 +65,21 @@ def read_steps(path):
     return [json.loads(line) for line in path.read_text().splitlines()]
 
 
+def write_json(path, value):
+    path.write_text(json.dumps(value, indent=1) + "\n")
+
+
+def describe_clock(time_s):
+    """Returns the environment variables that set the clock of a program to `time_s` (Unix time) as of now."""
+    assert FAKETIME, "faketime is not installed; run scripts/setup --tests"
+    return {
+        "LD_PRELOAD": FAKETIME,
+        "FAKETIME": f"{int(time_s - time.time()):+}",
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        "FAKETIME_FORCE_MONOTONIC_FIX": "0",  # Otherwise timed waits return at once, and an idle node uses a whole CPU.
+    }
+
+
 class RecordedCluster(Cluster):
     """Node 1 with new certificates and without data. Within the `with` block, the clocks of all programs start at
     `time_s` (Unix time).
@@ -55,15 +91,10 @@ class RecordedCluster(Cluster):
         self.time_s, self.node, self.stack = time_s, self.nodes[0], contextlib.ExitStack()
 
     def make(self):
-        assert FAKETIME, "faketime is not installed; run scripts/setup --tests"
-        self.stack.enter_context(
-            unittest.mock.patch.dict(
-                os.environ,
-                LD_PRELOAD=FAKETIME,
-                FAKETIME=f"{int(self.time_s - time.time()):+}",
-                FAKETIME_DONT_FAKE_MONOTONIC="1",
-            )
-        )
+        self.stack.enter_context(unittest.mock.patch.dict(os.environ, describe_clock(self.time_s)))
+        self.create_pki()
+
+    def create_pki(self):
         self.pki = Pki(self.dir / "pki")
         for node_id in PEER_ADDRESSES:
             self.pki.issue(f"node{node_id}", f"lapse/node/{node_id}", ["127.0.0.1"])
@@ -147,6 +178,39 @@ class RecordedCluster(Cluster):
     def query(self, *args, user="ops"):
         """Runs `lapse` at node 1, and returns the JSON objects that it prints."""
         return [json.loads(line) for line in self.output(user, *args, "--output", "json", node=self.node).splitlines()]
+
+
+class SmallCluster(RecordedCluster):
+    """A node that record.py creates with `lapsed init`. It uses three ports from `first_port`, which the recorded files
+    contain."""
+
+    def __init__(self, time_s, first_port):
+        super().__init__(time_s)
+        self.node.client_port, self.node.peer_port, self.node.http_port = range(first_port, first_port + 3)
+
+    def create(self, *flags):
+        """Creates the data directory, starts the node and assigns the users' roles."""
+        identity = "--cluster=recorded", f"--members={self.members}", "--node-id=1", "--data-dir", self.node.dir
+        run(LAPSED, "init", *identity, "--operator=spiffe://example.org/user/ops", "--no-policy", *flags)
+        self.start_node()
+        for member, role in ROLES.items():
+            self.lapse("ops", "cluster", "roles", "set", member, *role)
+
+    def resume(self):
+        """Starts the node on a data directory that has been unpacked."""
+        run(LAPSED, "confirm-move", "--data-dir", self.node.dir)
+        self.start_node()
+
+    def grant(self, resource, action="read"):
+        """Returns the ID of a new active grant for requester1."""
+        terms = "--resource", resource, "--action", action, "--duration", "4h", "--reason", "recording"
+        (response,) = self.query("request", *terms, user="requester1")
+        self.lapse("oncall", "approve", response["grant"]["id"], "--reason", "recording")
+        return response["grant"]["id"]
+
+    def read_time_s(self):
+        """Returns a time at which a test can continue the cluster's history."""
+        return int(self.query("cluster", "status")[0]["time_ms"]) // 1000 + 10
 
 
 def is_allowed(port, resource):

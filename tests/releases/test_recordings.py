@@ -1,9 +1,10 @@
-"""The current programs accept the files and the traffic of every recorded release. README.md in this directory
-describes the recordings."""
+"""A current node opens the files of every supported release, and accepts the traffic of the previous one. README.md in
+this directory describes the recordings."""
 
 import collections
 import functools
 import json
+import lzma
 import os
 import re
 import shutil
@@ -14,8 +15,10 @@ from google.protobuf import descriptor_pool, json_format, message_factory
 
 from tests.releases import interfaces, record, stable, wire
 from tests.releases.recording import (
+    ADJACENT_RELEASES,
     HERE,
     PEER_ADDRESSES,
+    PREVIOUS_VERSION,
     RELEASES,
     SUPPORTED_RELEASES,
     RecordedCluster,
@@ -33,6 +36,7 @@ TIMESTAMP_MS = re.compile(r"1[0-9]{12}")
 # The stream messages whose number and position depend on timing. They are not compared.
 PERIODIC = {"progress", "head", "membership"}
 APPEND_RESULT, CHUNK = 4, 6  # Values of lapse.peer.v1.Type.
+LAST_BACKUP_METRIC = "lapse_last_backup_timestamp_seconds"
 SUBSCRIBE = "/lapse.v1.Enforcement/Subscribe"
 
 
@@ -190,13 +194,9 @@ class RaisedRecordings(Recordings):
 
 
 class SupportedRecordings(Recordings):
-    """The further tests of a release that may run beside the current version."""
+    """The further tests of the data that a supported release has stored."""
 
     archive, description = "files", "expected.json"
-
-    @functools.cached_property
-    def schema(self):
-        return Schema(self.release)
 
     def assert_recorded_output(self, command):
         """A changeable command may rename and move its members, but must still print the stored data."""
@@ -217,6 +217,8 @@ class SupportedRecordings(Recordings):
         for query in self.expected["queries"]:
             self.assert_recorded_output(query)
         self.assert_audit_is_kept()
+        backup_s = eventually("the node reports its backup", lambda: self.node.metric(LAST_BACKUP_METRIC))
+        self.assertTrue(record.START_S <= backup_s <= self.expected["time_s"])
 
     def test_a_short_lock_does_not_replace_a_longer_one(self):
         self.cluster.unpack(self.release)
@@ -245,6 +247,14 @@ class SupportedRecordings(Recordings):
             [(grant["resource"], grant["state"]) for grant in cluster.query("list", "--subject", "user:requester1")],
             [("recorded/in-snapshot", "ACTIVE")],
         )
+
+
+class AdjacentRecordings(SupportedRecordings):
+    """The further tests of a release that may run beside the current version."""
+
+    @functools.cached_property
+    def schema(self):
+        return Schema(self.release)
 
     def test_the_current_client_sends_no_new_field_by_default(self):
         """A node rejects a write with a field that it does not support, so such a default would break an upgrade."""
@@ -384,7 +394,20 @@ def test_an_audit_export_is_verified(export):
     run(LAPSE, "audit", "verify", export, "--keys", export.parent / "keys.json")
 
 
+@pytest.mark.parametrize("release", SUPPORTED_RELEASES, ids=lambda path: path.name)
+def test_only_a_release_that_may_run_beside_this_version_has_recorded_traffic(release):
+    assert HERE / PREVIOUS_VERSION in ADJACENT_RELEASES
+    for name in "api.jsonl", "peer.jsonl":
+        assert (release / name).exists() == (release in ADJACENT_RELEASES), "see docs/internals/release.md"
+
+
+@pytest.mark.parametrize("path", sorted(HERE.glob("*/*.tar.xz")), ids=lambda path: f"{path.parent.name}-{path.name}")
+def test_a_recording_contains_no_private_key(path):
+    assert not re.search(rb"-----BEGIN [A-Z ]*PRIVATE KEY-----\n", lzma.decompress(path.read_bytes()))
+
+
 for directory in RELEASES:
     name = "Release_" + directory.name.replace(".", "_")
     tests = SupportedRecordings if directory in SUPPORTED_RELEASES else RaisedRecordings
+    tests = AdjacentRecordings if directory in ADJACENT_RELEASES else tests
     globals()[name] = type(name, (tests, unittest.TestCase), {"release": directory})
