@@ -19,21 +19,23 @@ static void advance_by(struct store *store, int64_t duration_ms)
     advance_to(store, store_time_ms(store) + duration_ms);
 }
 
-Test(store_level_five, a_barrier_whose_extension_is_removed_matches_the_first_grant_only_from_level_6)
+Test(store_level_five, a_barrier_whose_extension_is_removed_matches_an_earlier_extension_only_from_level_6)
 {
     for (uint32_t level = LEVEL_FIFTH; level <= LEVEL_SIXTH; level++) {
         fixture_use_level(level);
         struct store *store = store_for_tasks();
         activate_for_ms(store, 1, "db/x", MINUTE_MS);
-        must_apply(store, points_end(DATABASE_INSTANCE, POINT_END_LEASE_EXPIRED)); /* Its exposure lists grant 1. */
         extend_grant(store, 2, 1, AGENT, "T-2");
+        advance_by(store, MINUTE_MS);
+        must_apply(store, points_end(DATABASE_INSTANCE, POINT_END_LEASE_EXPIRED)); /* Its exposure lists grant 2. */
+        extend_grant(store, 3, 2, AGENT, "T-3");
         add_point(store, "other", 3, "db/*");
-        advance_by(store, MINUTE_MS);
-        const uint64_t barrier = must_apply(store, revoke_command(2));
+        advance_by(store, 10LL * MINUTE_MS);
+        const uint64_t barrier = must_apply(store, revoke_command(3));
         store->ended_max = 1;
-        activate_for_ms(store, 3, "web/shop", MINUTE_MS);
+        activate_for_ms(store, 4, "web/shop", MINUTE_MS);
         advance_by(store, MINUTE_MS);
-        expect_eq(fixture_state(store, 2), 0);
+        expect_eq(fixture_state(store, 3), 0);
         expect_eq(confirm_barrier(store, barrier), level == LEVEL_FIFTH ? OUTCOME_ENFORCED : OUTCOME_NOT_ENDED,
                   "level %u", level);
         store_free(store);
