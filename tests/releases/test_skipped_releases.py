@@ -13,12 +13,13 @@ import pytest
 from tests.releases.record import POLICY, QUERIES
 from tests.support import harness
 from tests.support.agent import Agent
-from tests.support.harness import LAPSED, LONG_LEASES, Cluster, eventually, run
+from tests.support.harness import LAPSED, LARGE_WRITES, LONG_LEASES, Cluster, eventually, run
 
 pytestmark = pytest.mark.external
 
 OLDEST_LEVEL = 5
-N_GRANTS = 60
+GRANTS_MAX = 3000
+SETTINGS = LONG_LEASES | LARGE_WRITES | {"raft-snapshot-bytes": "1MiB"}
 
 
 def query(cluster, command):
@@ -44,11 +45,17 @@ def omit_new_members(current, old):
 
 
 def fill(cluster):
-    """Adds grants in several states, a policy and a lock. Returns an active grant."""
-    for number in range(N_GRANTS):
-        grant = cluster.request_active(resource=f"db/{number}", duration_ms=3_600_000)
+    """Adds grants in several states until each node has a snapshot, and then a lock. Returns an active grant."""
+    terms = {"subject": "user:dev1", "actions": ["read"], "justification": "x" * 1000, "duration_ms": 3_600_000}
+    for number in range(GRANTS_MAX):
+        grant = cluster.grants("dev1", "Request", resource=f"db/{number}", **terms).grant
+        cluster.grants("oncall", "Approve", grant_id=grant.id, comment="y" * 500)
         if number % 3 == 0:
             cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed")
+        if all(any(node.dir.glob("*.snapshot")) for node in cluster.nodes):
+            break
+    else:
+        raise AssertionError(f"a node has no snapshot after {GRANTS_MAX} grants")
     active = cluster.request_active(duration_ms=3_600_000)
     cluster.lapse("dev2", "request", "--resource=db/pending", "--action=read", "--duration=1h", "--reason=waiting")
     cluster.lapse("operator", "lock", "subject", "user:locked", "--reason", "laptop stolen", "--yes")
@@ -61,7 +68,7 @@ def old():
     build = pathlib.Path(os.environ["LAPSE_OLDEST_BUILD"])
     old_programs = unittest.mock.patch.multiple(harness, LAPSED=build / "node/lapsed", LAPSE=build / "client/lapse")
     with old_programs:
-        cluster = Cluster(nodes=3, settings=LONG_LEASES, recovery_key=True)
+        cluster = Cluster(nodes=3, settings=SETTINGS, recovery_key=True)
     cluster.make = old_programs(cluster.make)
     with cluster:
         with old_programs:
@@ -80,7 +87,7 @@ def old():
             cluster.lapse("operator", "audit", "backup", cluster.dir / "audit")
             cluster.contents, cluster.records = read_contents(cluster), read_audit_records(cluster, cluster.leader())
             cluster.state = cluster.assert_one_history()
-            assert cluster.state.level == OLDEST_LEVEL and len(cluster.contents["list"]) > N_GRANTS // 2
+            assert cluster.state.level == OLDEST_LEVEL and len(cluster.contents["list"]) > 100
             for node in cluster.alive():
                 assert node.kill(signal.SIGTERM) == 0
         for node in cluster.nodes:
