@@ -132,8 +132,11 @@ static void encode_event(uint64_t epoch, uint64_t revision, const struct fake_gr
 
 static void put_lock(struct wire_writer *writer, uint32_t field, const struct fake_lock *fake, uint64_t revision)
 {
-    const struct lock lock = {
-        .name = slice_str(fake->target), .kind = fake->kind, .target = slice_str(fake->target), .revision = revision};
+    const struct lock lock = {.name = slice_str(fake->target),
+                              .kind = fake->kind,
+                              .target = slice_str(fake->target),
+                              .revision = revision,
+                              .lifted = slice_str(fake->lifted ? "lifted" : "")};
     struct buf bytes;
     buf_init(&bytes, 4096);
     CHECK(lapse_is_ok(lock_encode(&lock, &bytes)));
@@ -774,13 +777,14 @@ uint64_t fake_edge_unlock(struct fake_edge *edge, const char *target)
 {
     uint32_t i = 0;
     pthread_mutex_lock(&edge->lock);
-    while (strcmp(edge->locks[i].target, target) != 0)
+    while (edge->locks[i].lifted || strcmp(edge->locks[i].target, target) != 0)
         CHECK(++i < edge->n_locks);
-    struct fake_lock lock = edge->locks[i];
-    lock.lifted = true;
-    edge->locks[i] = edge->locks[--edge->n_locks];
-    edge->lock_revisions[i] = edge->lock_revisions[edge->n_locks];
-    uint64_t revision = tell_lock(edge, &lock);
+    edge->locks[i].lifted = true;
+    uint64_t revision = tell_lock(edge, &edge->locks[i]);
+    if (!edge->keeps_lifted_locks) {
+        edge->locks[i] = edge->locks[--edge->n_locks];
+        edge->lock_revisions[i] = edge->lock_revisions[edge->n_locks];
+    }
     pthread_mutex_unlock(&edge->lock);
     return revision;
 }

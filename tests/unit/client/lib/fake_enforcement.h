@@ -105,7 +105,7 @@ struct fake_edge {
         struct fake_lock lock; /* If its kind is set, the entry concerns this lock, not a grant. */
     } log[FAKE_LOG_MAX];
     uint32_t n_log;
-    struct fake_lock locks[64]; /* Locks that have not been lifted. */
+    struct fake_lock locks[64]; /* The locks that a snapshot contains. */
     uint64_t lock_revisions[64];
     uint32_t n_locks;
     uint64_t telling;     /* Revision in the position message that is being encoded. */
@@ -128,6 +128,7 @@ struct fake_edge {
     bool holds_reports;              /* Sends no result for session and exposure reports. */
     enum lapse_code refuses_reports; /* Result code for session and exposure reports. */
     bool holds_snapshots;            /* Sends a snapshot's grants but never completes it. */
+    bool keeps_lifted_locks;         /* Snapshots also contain the locks that were lifted while this was set. */
     enum lapse_code refuses;         /* Error code for registrations; OK accepts them. */
     const char *refusal;             /* Message for `refuses`, or NULL for a default. */
     /* Error code for the next request to consume a use. Later requests are not affected. */

@@ -366,6 +366,93 @@ Test(guard_locks, an_invalid_lock_makes_the_guard_deny_until_the_next_snapshot)
     end(&f);
 }
 
+/* --- Locks that are set and lifted during an outage --------------------------------------------------------------- */
+
+/* The sessions of one subject under one grant. */
+struct kept_sessions {
+    struct lapse_guard_session *locked;    /* Its resource is locked during the outage. */
+    struct lapse_guard_session *unrelated; /* Its resource is never locked. */
+    struct lapse_guard_session *later;     /* It has started after an earlier lock on its resource was lifted. */
+};
+
+/* Opens a guard that keeps its sessions without a lease, starts the sessions, and disconnects the guard until its lease
+ * has expired. The node then rejects registrations, and can no longer resume the guard's stream. */
+static struct kept_sessions begin_outage(struct fixture *f)
+{
+    struct lapse_guard_decision decision;
+    prepare(f);
+    f->options.termination = LAPSE_TERMINATION_WHILE_RUNNING;
+    f->options.terminate_timeout_ms = 60000;
+    SET(f->edge, keeps_lifted_locks, true);
+    fake_edge_put(f->edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .resource = "db/test/*"});
+    open_guard(f);
+    ready(f);
+    fake_edge_lock(f->edge, LOCK_RESOURCE, "db/test/later");
+    wait_acknowledged(f, fake_edge_unlock(f->edge, "db/test/later"));
+    const struct kept_sessions sessions = {begin_session(f, "db/test/locked", "read", &decision),
+                                           begin_session(f, "db/test/unrelated", "read", &decision),
+                                           begin_session(f, "db/test/later", "read", &decision)};
+    expect(sessions.locked != NULL && sessions.unrelated != NULL && sessions.later != NULL);
+    SET(f->edge, refuses, LAPSE_UNAVAILABLE);
+    SET(f->edge, ring, UINT64_MAX);
+    fake_edge_disconnect(f->node);
+    WAIT_UNTIL(status_of(f).state == LAPSE_GUARD_STALE);
+    expect(lapse_guard_session_is_valid(sessions.locked));
+    return sessions;
+}
+
+static void expect_only_locked_session_terminated(struct fixture *f, const struct kept_sessions *sessions)
+{
+    expect_not(lapse_guard_session_is_valid(sessions->locked), "the session has survived the lock");
+    WAIT_FOR(&f->seen, f->seen.n_ends == 1);
+    expect_eq(f->seen.last, sessions->locked);
+    expect_str_eq(f->seen.reason, "LOCKED");
+    expect(lapse_guard_session_is_valid(sessions->unrelated));
+    expect(lapse_guard_session_is_valid(sessions->later), "the guard has already applied the earlier lock");
+}
+
+Test(guard_locks, G5_a_lock_that_was_lifted_during_an_outage_terminates_its_sessions_before_it_is_confirmed)
+{
+    for (int is_deregistered = 0; is_deregistered <= 1; is_deregistered++) {
+        struct fixture f;
+        struct lapse_guard_decision decision;
+        const struct kept_sessions sessions = begin_outage(&f);
+        const uint64_t locked = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/locked");
+        const uint64_t lifted = fake_edge_unlock(f.edge, "db/test/locked");
+        if (is_deregistered) {
+            SET(f.edge, refuses, LAPSE_FAILED_PRECONDITION);
+            WAIT_UNTIL(status_of(&f).state != LAPSE_GUARD_STALE);
+        }
+        SET(f.edge, refuses, LAPSE_OK);
+        ready(&f);
+        wait_acknowledged(&f, lifted);
+        expect_eq(status_of(&f).registrations, 1 + (uint64_t)is_deregistered);
+        expect_only_locked_session_terminated(&f, &sessions);
+        expect_lt(f.edge->messages.enforced, locked, "the session is still closing");
+        lapse_guard_session_close(sessions.locked, NULL);
+        WAIT_FOR(f.edge, f.edge->messages.enforced == lifted);
+        expect_not_null(begin_session(&f, "db/test/locked", "read", &decision), "the user can connect again");
+        end(&f);
+    }
+}
+
+/* The rest of the snapshot contains neither the lock nor its lifted copy, so only the event reveals it. */
+Test(guard_locks, G5_a_lock_that_is_lifted_during_the_snapshot_after_an_outage_terminates_its_sessions)
+{
+    struct fixture f;
+    const struct kept_sessions sessions = begin_outage(&f);
+    fake_edge_lock(f.edge, LOCK_RESOURCE, "db/test/locked");
+    SET(f.edge, holds_snapshots, true);
+    SET(f.edge, refuses, LAPSE_OK);
+    WAIT_UNTIL(status_of(&f).resyncs == 1);
+    expect(lapse_guard_session_is_valid(sessions.locked), "the snapshot has not reached the locks");
+    fake_edge_unlock(f.edge, "db/test/locked");
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(&f.seen, f.seen.n_grants == 5); /* Each snapshot has two grants, and the revocation follows the unlock. */
+    expect_only_locked_session_terminated(&f, &sessions);
+    end(&f);
+}
+
 /* --- Heads of the audit log --------------------------------------------------------------------------------------- */
 
 Test(guard_heads, the_newest_head_is_saved_and_sent_at_registration)
