@@ -127,6 +127,12 @@ class GatedLink(Link):
         self.forwards.set()
         self.connects.set()
 
+    def drop_connections(self):
+        """Closes the current connections, so that the data that waits in them is never delivered."""
+        for connection in self.sockets[1:]:
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+
     def send(self, chunks, target, is_limited):
         self.connects.wait()
         for due, data in iter(chunks.get, None):
