@@ -3,6 +3,7 @@ thus a bystander of all others."""
 
 import concurrent.futures
 import contextlib
+import functools
 import hashlib
 import json
 import random
@@ -41,10 +42,23 @@ USER_STEPS = {
     "leave": 9,
     "pause": 12,
 }
-ENDING_STEPS = {"drop": 3, "revoke": 4, "revoke_by_filter": 1.5, "lock": 3, "terminate": 2, "log_out": 2}
+ENDING_STEPS = {
+    "drop": 3,
+    "revoke": 4,
+    "revoke_by_filter": 1.5,
+    "lock": 3,
+    "lock_second_resource": 2,
+    "terminate": 2,
+    "log_out": 2,
+    "partition_across_deadline": 1.2,
+    "partition_across_lock": 1.2,
+}
 LAST_STEPS = "offboard", "remove_role", "narrow_policy", "lock", "revoke_by_filter", "revoke"
+CHANGES = "cluster roles set", "policy apply", "lifecycle confirm"
+USER_LOCKS = "lock subject", "logout", "offboard"
+LOCK_DURATION_S = 2
 
-NOTHING_MATCHED, PARTIAL, REJECTED, NOT_FOUND, TIMED_OUT = 6, 9, 10, 3, 4
+NOTHING_MATCHED, PARTIAL, REJECTED, NOT_FOUND, TIMED_OUT, FAILED = 6, 9, 10, 3, 4, 5
 
 
 class Episode:
@@ -268,6 +282,11 @@ class Episode:
             getattr(self, f"add_{option}")(request)
         return self.obtain(requester, request, options)
 
+    def obtain_plain(self, user, resource, action="read"):
+        """Requests a long grant without options, and returns it or None."""
+        fields = {"subject": f"user:{user}", "resource": resource, "actions": [action]}
+        return self.obtain(user, message("Grants", "Request")(duration_ms=LONG_MS - 60_000, **fields), set())
+
     def step_decide(self, grant=None):
         """Approves, denies or cancels a request."""
         if not self.pending:
@@ -312,7 +331,7 @@ class Episode:
         """Connects to a random enforcement point, usually so that the grant's binding can be satisfied."""
         points, is_careful = points or self.site.points, self.chance(0.9)
         if is_careful and (grant.presenter or grant.certificate_sha256):
-            points = [each for each in points if each.passes_certificates]
+            points = [each for each in points if each.passes_certificates] or points
         point, host = self.random.choice(points), 2 if is_careful and grant.address else self.random.choice([1, 2])
         protocol = Http2Connection if point.is_reverse_proxy and self.chance(0.4) else Http1Connection
         return self.open(protocol, point, (f"{self.network}.{host}", 0))
@@ -374,6 +393,29 @@ class Episode:
         while request.interrupted == NEVER and time.monotonic() < until:
             time.sleep(0.005)
             request.connection.poll()
+
+    def wait_for_decision(self, request):
+        """Waits until the request is admitted or rejected, but not for an enforcement point that is unavailable."""
+        until = time.monotonic() + 1
+        while self.is_waiting(request) and time.monotonic() < until:
+            time.sleep(0.005)
+
+    def open_streams(self, grant, point, n):
+        """Sends requests for streams, each on its own connection to this enforcement point, and returns them."""
+        streams = []
+        for _ in range(n):
+            kind = self.random.choice(["download", "unread", "upload" if grant.actions == ["write"] else "download"])
+            streams.append(self.step_send(grant, self.connect(grant, [point]), kind))
+            self.wait_for_decision(streams[-1])
+        return streams
+
+    def send_copy(self, request, connection, resource, kind):
+        """Sends a request with the same action and credentials as `request`, and returns it."""
+        same = {name: getattr(request, name) for name in ("subject", "action", "token_of", "certificate")}
+        copy = Request(number=next(self.site.numbers), kind=kind, connection=connection, resource=resource, **same)
+        self.send(copy, is_late=False)
+        self.wait_for_decision(copy)
+        return copy
 
     def step_burst(self, grant=None, pause_s=0):
         """Uses one grant at several enforcement points at once."""
@@ -465,9 +507,7 @@ class Episode:
         done, returned = command.result()
         ending.returned = returned
         code, output = done.returncode, done.stdout + done.stderr
-        self.site.cover("exit codes", f"{name}={code}")
-        text = f"lapse {name} {' '.join(map(str, arguments))}, from {self.format(ending.began)}, exits with {code}"
-        self.note(text + (f": {output.strip()[-1500:]}" if code else ""), returned)
+        self.note_command(ending, arguments, code, output)
         if code == 0:
             ending.done = returned
         elif code in codes or self.is_documented_rejection(output, code, ending):
@@ -476,11 +516,25 @@ class Episode:
             ]
             if active and "lifecycle" not in output:
                 self.failures.append(f"lapse {name} has exited with {code}, although it applies to {active}")
-        elif not self.site.excuses_command(ending.began, returned):
+        elif not self.is_excused(ending, code, output):
             self.failures.append(f"lapse {name} has exited with {code}, although all agents were healthy")
-        elif "awaits confirmation" not in output:  # No barrier covers the grants of a hold.
+        elif "awaits confirmation" not in output and self.chance(0.6):  # No barrier covers the grants of a hold.
             self.wait_for_barriers(ending, re.findall(r"lapse barrier (\d+)", output))
         return ending, output
+
+    def note_command(self, ending, arguments, code, output):
+        self.site.cover("exit codes", f"{ending.name}={code}")
+        command = " ".join(map(str, ("lapse", ending.name, *arguments)))
+        text = f"{command}, from {self.format(ending.began)}, exits with {code}"
+        self.note(text + (f": {output.strip()[-1500:]}" if code else ""), ending.returned)
+
+    def is_excused(self, ending, code, output):
+        """Returns whether a disturbance explains the command's failure. Another episode's private point explains only
+        two failures (docs/design/exposures.md). A change also checks unrelated revocations, and an UNCONFIRMED exposure
+        matches every user who may have presented a bearer token."""
+        interval = ending.began, ending.returned
+        is_broad = ending.name in CHANGES or (ending.name in USER_LOCKS and code == FAILED)
+        return self.site.excuses_command(*interval) or (is_broad and self.site.names_private_point(output, *interval))
 
     def is_documented_rejection(self, output, code, ending):
         """Returns whether a command has correctly failed without waiting. The revocation of an ended grant reports a
@@ -501,7 +555,7 @@ class Episode:
     def wait_for_barriers(self, ending, barriers):
         """A failed barrier becomes ENFORCED when its exposures are resolved, which must then be true. A change of roles
         or of a policy can have several barriers."""
-        if not barriers or not self.chance(0.6):
+        if not barriers:
             return
         for barrier in barriers:
             eventually(
@@ -536,24 +590,51 @@ class Episode:
         flag, predicate = self.random.choice(list(filters.items()))
         self.run("revoke", *flag, "--reason", "incident", ends=self.select(predicate), codes=[NOTHING_MATCHED])
 
-    def step_lock(self):
-        """Locks a user or resources, and lifts the lock again. One lock in five expires instead."""
-        user, resource = self.random.choice(list(self.users)), f"{self.root}/{self.random.choice('ab*')}"
-        kind, name = self.random.choice([("subject", f"user:{user}")] * 2 + [("resource", resource)])
-        fields = {"user": user} if kind == "subject" else {"resource": resource}
-        duration = ["--duration", "2s"] if self.chance(0.2) else []
-        lock = Lock(ending=self.run(f"lock {kind}", name, "--yes", "--reason", "incident", *duration)[0], **fields)
-        self.model.locks.append(lock)
-        lock.lifted_from, lock.lifted_by = lock.ending.began + 2, time.monotonic() + 2
-        if self.chance(0.5):
-            self.step_send()
-            self.step_pause()
+    @contextlib.contextmanager
+    def locking(self, run, user=None, resource=None):
+        """Locks a user or resources with the function `run`, yields the lock and the command's output, and lifts the
+        lock again. One lock in five expires instead."""
+        kind, name = ("subject", f"user:{user}") if user else ("resource", resource)
+        duration = ["--duration", f"{LOCK_DURATION_S}s"] if self.chance(0.2) else []
+        ending, output = run(f"lock {kind}", name, "--yes", "--reason", "incident", *duration)
+        self.model.locks.append(lock := Lock(ending=ending, user=user, resource=resource))
+        lock.lifted_from, lock.lifted_by = ending.began + LOCK_DURATION_S, time.monotonic() + LOCK_DURATION_S
+        yield lock, output
         if not duration:
             lock.lifted_from = NEVER
             for each in self.model.locks:  # The new lock has replaced any earlier one with a duration.
                 if (each.user, each.resource) == (lock.user, lock.resource):
                     each.lifted_from = min(each.lifted_from, time.monotonic())
             lock.lifted_by = self.run("unlock", f"{kind}:{name}")[0].done
+
+    def step_lock(self):
+        user, resource = self.random.choice(list(self.users)), f"{self.root}/{self.random.choice('ab*')}"
+        with self.locking(self.run, **self.random.choice([{"user": user}] * 2 + [{"resource": resource}])):
+            if self.chance(0.5):
+                self.step_send()
+                self.step_pause()
+
+    def step_lock_second_resource(self):
+        """Uses two resources on one connection, under one grant or two, and locks the second resource. A bystander's
+        connection has the same credentials, but uses only the first resource."""
+        omit = {"scheduled", "manual", "short", "derived", "for_other", "counted", "pattern"}
+        grant = self.step_request_grant({"pattern"} if self.chance(0.7) else set(), omit)
+        if grant is None:
+            return
+        connection = self.connect(grant, [each for each in self.site.points if each.is_reverse_proxy])
+        is_multiplexed = isinstance(connection, Http2Connection)
+        first = self.step_send(grant, connection, "download" if is_multiplexed and self.chance(0.5) else "short")
+        self.wait_for_decision(first) if first.is_stream else self.wait_briefly(first)
+        resource = f"{self.root}/{'b' if first.resource.endswith('a') else 'a'}"
+        if not grant.resource.endswith("*"):
+            self.obtain_plain(grant.subject, resource, first.action)
+        if not connection.is_usable():
+            return
+        second = self.send_copy(first, connection, resource, self.random.choice(["download", "unread"]))
+        bystander = self.open(type(connection), connection.point, (connection.source[0], 0))
+        self.send_copy(first, bystander, first.resource, "download")
+        with self.locking(self.run, resource=resource):
+            self.cover_streams("a lock on a second resource", [second] if first.admitted < NEVER else [])
 
     def step_terminate(self):
         """Terminates a listed session of a program."""
@@ -613,6 +694,79 @@ class Episode:
         if "NOT_FOUND" in output:
             if has_guests or any(self.model.is_certainly_active(each, ending, ignored=change) for each in ends):
                 self.failures.append(f"hold {hold[1]} has closed, although one of its grants was active")
+
+    # --- Partitions ---------------------------------------------------------------------------------------------------
+
+    @contextlib.contextmanager
+    def using_private_point(self):
+        """Yields a private enforcement point, at which the second user has a stream. No partition, deadline or lock of
+        the first user may close that stream."""
+        points = self.random.sample(self.site.private_points, len(self.site.private_points))
+        point = min(points, key=lambda each: each.reservation.locked())
+        bystander = self.obtain_plain(list(self.users)[1], f"{self.root}/c")
+        with point.serving(self.root):
+            try:
+                streams = self.open_streams(bystander, point, 1) if bystander else []
+                yield point
+                point.wait_healthy()
+                self.cover_streams("a partition, as bystanders", streams)
+            finally:
+                for connection in self.connections:
+                    if connection.point is point:
+                        connection.leave()
+
+    def step_partition_across_deadline(self):
+        """Partitions an enforcement point from before a deadline until the streams that must end then are closed, so
+        that no event of the cluster can close them."""
+        with self.using_private_point() as point:
+            grant = self.step_request_grant({"short"}, {"scheduled", "manual", "for_other"})
+            if grant is None or grant.deadline_by == NEVER:
+                return
+            streams = self.open_streams(grant, point, self.random.randint(2, 3))
+            with point.partitioned(loses_data=self.chance(0.5)) as partition:
+                limit = grant.deadline_by + partition.late_s
+                due = [each for each in streams if each.admitted < NEVER and self.model.find_limit(each)[0] <= limit]
+                time.sleep(max(0, grant.deadline_by - time.monotonic()))
+                eventually(
+                    f"the streams under {grant.name} are closed or overdue",
+                    lambda: all(each.interrupted < NEVER or each.connection.open_at > limit for each in due),
+                )
+                self.cover_streams("a deadline in a partition", due if partition.began < grant.deadline_from else [])
+                self.step_pause()
+
+    def step_partition_across_lock(self):
+        """Partitions an enforcement point from before a lock until after its lifting. The lock's barrier may succeed
+        only when the point has returned and has closed the streams."""
+        with self.using_private_point() as point:
+            grant = self.step_request_grant(omit={"scheduled", "manual", "short", "derived", "for_other"})
+            if grant is None:
+                return
+            streams = self.open_streams(grant, point, self.random.randint(2, 3))
+            target = self.random.choice([{"user": grant.subject}, {"resource": streams[-1].resource}])
+            # A command that waits outlasts the lease, so the point must then load a snapshot.
+            waits = self.chance(0.7)
+            with point.partitioned(loses_data=self.chance(0.8)):
+                with self.locking(functools.partial(self.run_in_partition, waits=waits), **target) as (lock, output):
+                    streams += [] if waits else self.open_streams(grant, point, 1)
+                time.sleep(min(max(0, lock.lifted_by - time.monotonic()), LOCK_DURATION_S))
+                affected = [each for each in streams if self.model.applies(lock, each) and each.interrupted == NEVER]
+            if lock.ending.done == NEVER:
+                self.wait_for_barriers(lock.ending, [json.loads(output)["barrier"]["id"]])
+            self.cover_streams(f"a lifted lock in a {'long' if waits else 'short'} partition", affected)
+
+    def run_in_partition(self, name, *arguments, waits):
+        """Like `run`, for a command that may fail because of the episode's own partition. The output is JSON."""
+        ending = Ending(name=name, began=time.monotonic())
+        arguments = (*arguments, "--output", "json", *([] if waits else ["--until", "committed"]))
+        done, ending.returned = self.run_and_observe(*name.split(), *arguments)
+        self.note_command(ending, arguments, done.returncode, done.stderr)
+        if waits and done.returncode == 0:
+            ending.done = ending.returned
+        return ending, done.stdout
+
+    def cover_streams(self, event, requests):
+        """Counts the admitted streams at which a step has aimed this event."""
+        self.site.cover(f"streams across {event}", *(each.point.name for each in requests if each.admitted < NEVER))
 
     # --- The episode --------------------------------------------------------------------------------------------------
 
@@ -714,7 +868,7 @@ class Episode:
         """Returns the steps and observations of the episode, and the disturbances during it."""
         disturbances = [
             (each.began, f"{target.name}: {each.name}, until {self.format(each.ended)}")
-            for target in (*self.site.points, self.site.nodes)
+            for target in (*self.site.points, *self.site.private_points, self.site.nodes)
             for each in target.disturbances
             if each.ended > self.began
         ]

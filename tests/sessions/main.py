@@ -19,7 +19,7 @@ import grpc
 from tests.sessions import generators
 from tests.sessions.episode import Episode
 from tests.sessions.model import RESTART_PAUSE_S, Barriers, Disturbance, find_overlap
-from tests.sessions.points import Program, start_points
+from tests.sessions.points import Program, create_private_points, start_points
 from tests.sessions.traffic import Application
 from tests.support import sandbox
 from tests.support.harness import WAIT_TIMEOUT_S, eventually, message
@@ -76,7 +76,7 @@ class SharedServices:
         (cluster.dir / "barriers.yaml").write_text(POLICY)
         cluster.lapse("operator", "policy", "apply", cluster.dir / "barriers.yaml")
         self.application = Application()
-        self.points = start_points(self)
+        self.private_points, self.points = create_private_points(self), start_points(self)
         self.began = time.monotonic()
 
     def cover(self, section, *names):
@@ -143,6 +143,11 @@ class SharedServices:
             each.ended > began and min(each.ended, returned) - each.began >= RESTART_PAUSE_S for each in restarts
         )
 
+    def names_private_point(self, output, began, returned):
+        """Returns whether a command's output names a private enforcement point that has run during the command."""
+        named = (point for point in self.private_points if point.name in output)
+        return any(find_overlap(point.disturbances, began, returned, "is_outage") for point in named)
+
     def is_disturbed(self, start, end, attribute):
         return any(find_overlap(point.disturbances, start, end, attribute) for point in self.points)
 
@@ -187,7 +192,7 @@ class SharedServices:
 
     def check_exposures(self):
         """A healthy enforcement point has no exposure, not even briefly."""
-        points, reported = {point.name: point for point in self.points}, set()
+        points, reported = {point.name: point for point in self.points + self.private_points}, set()
         while not self.is_done.wait(EXPOSURES_INTERVAL_S):
             began = time.monotonic()
             for exposure in self.list_records("ListExposures", "exposures"):
@@ -261,7 +266,7 @@ class SharedServices:
                 self.fail(f"the cluster has accepted no request with these fields: {sorted(fields)}")
 
     def stop(self):
-        for point in self.points:
+        for point in self.points + self.private_points:
             point.server.stop(signal.SIGKILL)
             point.agent.stop()
 
@@ -275,7 +280,9 @@ def parse_options():
         help=f"default: {DEFAULT_SEED}, or a new seed if the run is longer than {DEFAULT_SECONDS} seconds",
     )
     parser.add_argument(
-        "--faults", action="store_true", help="also stop, kill, freeze, lock and partition agents, and fail nodes"
+        "--faults",
+        action="store_true",
+        help="also stop, kill, freeze, lock and partition shared agents, and fail nodes",
     )
     parser.add_argument(
         "--episode", type=int, help="repeat this episode; the seed determines its choices, but not its timing"

@@ -18,7 +18,8 @@ CLOCK_UNCERTAINTY_S, CLOCK_UNCERTAINTY_MAX_S, RENEWAL_AGE_S = 0.5, 2, 6
 # During a restart, checks and revocations wait this long, and sessions can expire this much earlier
 # (docs/operations/upgrade.md#restart-an-agent).
 RESTART_PAUSE_S = 3
-# No barrier reaches a partitioned enforcement point, so its deadlines need the oracle's only time limit.
+# No barrier reaches a partitioned enforcement point, so its deadlines need the oracle's only time limit. This is the
+# default of Disturbance.late_s.
 PARTITION_DELAY_S = 4
 TASK_USES = 12
 
@@ -49,6 +50,8 @@ class Disturbance:
     closes_sessions: bool = False
     closes_idle_connections: bool = False
     leaves_buffered_data: bool = False  # Limit 5 of G5 applies.
+    early_s: float = 0  # Sessions can expire this much earlier than usual.
+    late_s: float = PARTITION_DELAY_S  # During a partition, a session must be closed this long after its deadline.
 
 
 @record
@@ -265,8 +268,8 @@ class Model:
 
         first, last = self.find_expiry(grant)
         expiry = settled(last), "drop" if last < grant.deadline_by else "deadline"
-        if self.is_disturbed(request, grant.deadline_by, grant.deadline_by, "is_partition"):
-            expiry = min(expiry, (grant.deadline_by + PARTITION_DELAY_S, "deadline"))
+        if partition := self.is_disturbed(request, grant.deadline_by, grant.deadline_by, "is_partition"):
+            expiry = min(expiry, (grant.deadline_by + partition.late_s, "deadline"))
         # After an expiry, the session may belong to a successor, unless the command has found this grant active.
         ends = [
             (settled(ending.done) if ending.is_drop else ending.done, ending.name)
@@ -335,6 +338,8 @@ class Model:
         first, last = self.find_expiry(grant)
         if self.is_disturbed(request, first - RESTART_PAUSE_S, min(time, last), "is_restart"):
             first -= RESTART_PAUSE_S
+        if disturbance := self.is_disturbed(request, request.sent, time, "early_s"):
+            first -= disturbance.early_s
         if time < first:
             return None
         successors = self.find_successors(grant, request)

@@ -1,4 +1,5 @@
-"""The enforcement points, which all serve the resources web/*, and the operations and faults that they undergo."""
+"""The enforcement points, and the operations and faults that they undergo. The shared points serve the resources web/*.
+A private point serves the resources of one episode for one step."""
 
 import contextlib
 import pathlib
@@ -6,6 +7,7 @@ import re
 import signal
 import socket
 import sys
+import threading
 import time
 import types
 
@@ -25,6 +27,7 @@ action.GET = read
 action.POST = write
 """
 TOKEN = "token = ${header:Authorization}\n"
+PRIVATE_LEASE_S = 2
 
 
 class DistantLink(GatedLink):
@@ -43,12 +46,14 @@ class Point:
     is_reverse_proxy = False
     passes_tokens = passes_certificates = has_late_checks = False
     settings = "termination = sessions"
+    ready_path = "/ready"  # A path in the scope, for which no user has a grant.
     # The disturbances after which this kind of enforcement point closes valid sessions (docs/concepts/sessions.md,
     # lapse-agent(5)).
     closing_disturbances = ()
 
-    def __init__(self, site, name, is_distant=False):
+    def __init__(self, site, name, is_distant=False, lease_s=None):
         self.site, self.cluster, self.name, self.disturbances = site, site.cluster, name, []
+        self.lease_s = lease_s or site.lease_s
         self.use_batch_size = 2 if is_distant else 1
         self.links = [DistantLink(node) for node in self.cluster.nodes if is_distant]
         self.agent = Agent(
@@ -57,12 +62,12 @@ class Point:
             self.links or self.cluster.nodes,
             stores_state=True,
             settings="discover-endpoints = no" if is_distant else "",
-            point=f"lease-ms = {self.site.lease_s * 1000}\nuse-batch-size = {self.use_batch_size}\n{self.settings}",
+            point=f"lease-ms = {self.lease_s * 1000}\nuse-batch-size = {self.use_batch_size}\n{self.settings}",
             scope="web/*",
         )
         self.config = self.cluster.dir / f"{name}.conf"
         self.server = self.create_server(site.application.port)
-        self.agent.launch(), self.server.start()
+        self.server.start()
 
     def append_settings(self, text):
         """Continues the section [http], with which the agent's configuration ends."""
@@ -75,15 +80,27 @@ class Point:
             return fetch(self.agent.port, "/readyz")[0] == 200
         return False
 
+    def count_instances(self):
+        return sum(each.id == self.name for each in self.site.list_records("ListPoints", "points"))
+
+    def has_exposure(self):
+        return any(each.point == self.name for each in self.site.list_records("ListExposures", "exposures"))
+
     def wait_healthy(self):
         eventually(f"{self.name} serves", self.is_serving)
-
-        def count(method, field, name_field):
-            return sum(getattr(each, name_field) == self.name for each in self.site.list_records(method, field))
-
         # The cluster opens the exposures of an earlier instance only when it removes that instance.
-        eventually(f"{self.name} has one instance", lambda: count("ListPoints", "points", "id") == 1)
-        eventually(f"{self.name} has no exposure", lambda: count("ListExposures", "exposures", "point") == 0)
+        eventually(f"{self.name} has one instance", lambda: self.count_instances() == 1)
+        eventually(f"{self.name} has no exposure", lambda: not self.has_exposure())
+
+    @contextlib.contextmanager
+    def links_cut(self):
+        for link in self.links:
+            link.forwards.clear(), link.connects.clear()
+        try:
+            yield
+        finally:
+            for link in self.links:
+                link.heal()
 
     # --- Operations, during which the enforcement point is healthy ----------------------------------------------------
 
@@ -126,11 +143,8 @@ class Point:
         self.agent.launch()
 
     def partition(self, _):
-        for link in self.links:
-            link.forwards.clear(), link.connects.clear()
-        time.sleep(self.site.lease_s + 1 if self.links else 0)
-        for link in self.links:
-            link.heal()
+        with self.links_cut():
+            time.sleep(self.lease_s + 1 if self.links else 0)
 
     def stop_server(self, random):
         self.server.stop(random.choice([signal.SIGTERM, signal.SIGKILL]))
@@ -178,7 +192,7 @@ class ReverseProxy(Point):
         """Also waits for HAProxy's health check."""
         if not super().is_serving():
             return False
-        headers = fetch(self.port, "/ready", {"Host": "wiki.example", "X-User": "dev2"})[1]
+        headers = fetch(self.port, self.ready_path, {"Host": "wiki.example", "X-User": "dev2"})[1]
         return headers.get("X-Lapse-Reason") == "NO_GRANT"
 
 
@@ -254,7 +268,7 @@ class Program(Point):
         """Also waits until the program has subscribed to the agent."""
         return (
             super().is_serving()
-            and fetch(self.port, "/ready", {"X-User": "dev2"})[1].get("X-Lapse-Reason") == "NO_GRANT"
+            and fetch(self.port, self.ready_path, {"X-User": "dev2"})[1].get("X-Lapse-Reason") == "NO_GRANT"
         )
 
 
@@ -276,8 +290,85 @@ class Pam(Point):
         return Process(f"{self.name}-server", self.cluster.dir, *command)
 
 
+class PrivatePoint(Point):
+    """An enforcement point that one episode can partition. Its scope has only that episode's resources, so the
+    other episodes remain bystanders. It keeps its sessions without a lease.
+
+    Its lease is short, so that a partition can outlast it. A pause of a busy machine can also outlast it, so the
+    oracle treats the whole run of the agent as an outage. An outage excuses denials, but no session that ends late or
+    without a cause."""
+
+    def __init__(self, site, name):
+        self.settings += "\nterminate-when-stale = no"
+        super().__init__(site, name, is_distant=True, lease_s=PRIVATE_LEASE_S)
+        self.reservation = threading.Lock()
+
+    @contextlib.contextmanager
+    def recording(self, **fields):
+        """Records a disturbance that lasts for the block."""
+        self.disturbances.append(disturbance := Disturbance(began=time.monotonic(), **fields))
+        try:
+            yield disturbance
+        finally:
+            disturbance.ended = time.monotonic()
+
+    @contextlib.contextmanager
+    def serving(self, root):
+        """Runs the agent for the resources below `root`. The block must close its connections."""
+        scope = f"{root}/*"
+        # The round trip of a lease renewal, by which a session can expire early (G3), is shorter than the lease.
+        with self.reservation, self.recording(name=f"serves {scope}", is_outage=True, early_s=self.lease_s):
+            self.config.write_text(re.sub(r"(?m)^scope = .*", f"scope = {scope}", self.config.read_text()))
+            self.ready_path = f"{root.removeprefix('web')}/ready"
+            try:
+                self.agent.launch()
+                self.wait_healthy()
+                yield
+            finally:
+                eventually(f"{self.name} has deregistered without an exposure", self.deregister)
+
+    def deregister(self):
+        """Stops the agent, and returns whether it has left nothing behind. An agent that stops without a connection to
+        the cluster, or before it has noticed the end of a PAM session, needs a successor."""
+        if self.agent.process is None:
+            self.agent.launch()
+        self.wait_healthy()
+        assert self.agent.stop() == 0, self.agent.log()[-3000:]
+        return self.count_instances() == 0 and not self.has_exposure()
+
+    @contextlib.contextmanager
+    def partitioned(self, loses_data):
+        """Disconnects the agent from the cluster, and yields the disturbance. Unless the partition `loses_data`, the
+        old connections deliver their events afterwards."""
+        # The lease of the shared points must outlast the pauses of the machine, so this limit needs no more CPU time.
+        with self.links_cut(), self.recording(name="partition", is_partition=True, late_s=self.site.lease_s) as cut:
+            yield cut
+            for link in self.links if loses_data else []:
+                link.drop_connections()
+
+
+class PrivateNginx(PrivatePoint, Nginx):
+    pass
+
+
+class PrivateProgram(PrivatePoint, Program):
+    pass
+
+
+class PrivatePam(PrivatePoint, Pam):
+    pass
+
+
+def create_private_points(site):
+    return [
+        PrivateNginx(site, "private-nginx"),
+        PrivateProgram(site, "private-program"),
+        PrivatePam(site, "private-pam"),
+    ]
+
+
 def start_points(site):
-    """Starts the enforcement points. The distant ones are 15 ms from the cluster, and reserve uses in advance."""
+    """Starts the shared points. The distant ones are 15 ms from the cluster, and reserve uses in advance."""
     points = [
         Nginx(site, "nginx"),
         Nginx(site, "distant-nginx", is_distant=True),
@@ -288,6 +379,8 @@ def start_points(site):
     ]
     if reverse_proxies.Envoy.version() >= reverse_proxies.Envoy.minimum_version:
         points.append(Envoy(site, "envoy"))
+    for point in points:
+        point.agent.launch()
     for point in points:
         point.wait_healthy()
     return points

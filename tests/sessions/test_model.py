@@ -27,8 +27,9 @@ class History:
         self.model.grants.append(Grant(id=name, name=name, **access, **times, **fields))
         return self.model.grants[-1]
 
-    def add_request(self, open_until=0, **fields):
-        connection = types.SimpleNamespace(point=self.point, source=("127.0.0.1", 1), requests=[], is_wide=False)
+    def add_request(self, open_until=0, connection=None, **fields):
+        if connection is None:
+            connection = types.SimpleNamespace(point=self.point, source=("127.0.0.1", 1), requests=[], is_wide=False)
         connection.open_at, connection.left_at = open_until, NEVER
         access = {"subject": "dev1", "resource": "web/a", "action": "read"}
         fields = {"number": 1, "kind": "download", "sent": 5} | access | fields
@@ -37,6 +38,13 @@ class History:
 
     def add_stream(self, until, **fields):
         self.add_request(until, admitted=5, grant_id="g0", interrupted=until, **fields)
+
+    def add_private_partition(self, began, ended):
+        """Records a partition of a private point, whose agent runs from time 4 until shortly after the partition."""
+        self.point.disturbances += [
+            Disturbance(name="serves", began=4, ended=ended + 2, is_outage=True, early_s=2),
+            Disturbance(name="partition", began=began, ended=ended, is_partition=True, late_s=15),
+        ]
 
     def find_violations(self):
         return "\n".join(self.model.find_violations())
@@ -159,3 +167,47 @@ def test_a_partition_does_not_excuse_a_missed_deadline(history):
     history.point.disturbances.append(Disturbance(name="", began=49, ended=60, is_outage=True, is_partition=True))
     history.add_stream(57)
     assert "open after: deadline" in history.find_violations()
+
+
+@pytest.mark.parametrize(
+    "until, violation", [(47, "without a cause"), (48, ""), (65, ""), (65.1, "open after: deadline")]
+)
+def test_a_private_point_must_keep_a_deadline_within_its_limits(history, until, violation):
+    history.add_private_partition(45, 66)
+    history.add_stream(until)
+    assert violation in history.find_violations() and bool(violation) == bool(history.find_violations())
+
+
+@pytest.mark.parametrize(
+    "user, until, left_at, violation",
+    [
+        ("dev1", 20.5, NEVER, ""),
+        ("dev1", 21.1, 21.1, "G5: a stream at nginx is open after: lock"),
+        ("dev2", 21.1, 21.1, ""),
+        ("dev2", 20.5, NEVER, "without a cause"),
+    ],
+)
+def test_a_lock_that_is_lifted_in_a_partition_must_close_only_its_streams(history, user, until, left_at, violation):
+    history.add_private_partition(9, 20)
+    ending = Ending(name="lock", began=10, returned=13, done=21)
+    history.model.locks.append(Lock(ending=ending, user=user, lifted_from=14, lifted_by=15))
+    history.add_stream(until)
+    history.model.requests[0].connection.left_at = left_at
+    assert violation in history.find_violations() and bool(violation) == bool(history.find_violations())
+
+
+@pytest.mark.parametrize(
+    "until, bystander_until, violations",
+    [
+        (10.5, 50, []),
+        (11.1, 50, ["G5: a stream at nginx is open after: lock (r2)"]),
+        (10.5, 10.5, ["G11: nginx has closed a stream without a cause (r3)"]),
+    ],
+)
+def test_a_lock_on_a_second_resource_must_close_only_its_connection(history, until, bystander_until, violations):
+    history.grant.resource = "web/*"
+    history.model.locks.append(Lock(ending=Ending(name="lock", began=10, done=11), resource="web/b"))
+    history.add_stream(until)
+    history.add_stream(until, number=2, resource="web/b", connection=history.model.requests[0].connection)
+    history.add_stream(bystander_until, number=3)
+    assert history.model.find_violations() == violations
