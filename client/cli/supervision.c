@@ -11,7 +11,7 @@ struct description {
 /* Keep this table consistent with the table of G5 in docs/guarantees.md. */
 static const struct description descriptions[] = {
     {LAPSE_UNIT_CLIENT_CONNECTION, "each client's connection to the reverse proxy",
-     "requests that the application has already received"},
+     "requests and buffered data, such as uploads and messages, that the proxy has already read"},
     {LAPSE_UNIT_REGISTERED_SESSION, "each registered connection, with its handler and the work attached to it",
      "work that a handler or its framework has detached"},
     {LAPSE_UNIT_LOGIN_PROCESSES, "the processes of each ssh or sudo session",

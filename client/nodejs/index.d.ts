@@ -58,8 +58,8 @@ export interface Session {
   readonly signal: AbortSignal;
   /**
    * Adds a socket that is reset when the session is terminated, and returns it. A reset discards the kernel's send
-   * buffer. A socket from `tls.connect` can be reset only if it was created with the option `socket`, and is otherwise
-   * closed normally.
+   * buffer. The session stays open until that buffer has been sent or discarded, also if the program has closed the
+   * socket.
    */
   attach<T extends Socket>(socket: T): T;
   /**

@@ -1,4 +1,5 @@
 // Sessions, and the errors that deny or terminate them.
+import { upstreamOf } from "./upstream.js";
 
 class ReasonError extends Error {
   constructor(summary, reason, detail = "") {
@@ -82,14 +83,15 @@ function containListeners(signal, onError) {
       EventTarget.prototype[method].call(signal, type, wrap(listener), options);
 }
 
-// A session is confirmed when it has been closed, its tracked promises have settled, and its handlers have finished.
+// A session is confirmed when it has been closed, its tracked promises have settled, its handlers have finished, and
+// the data of its attached sockets has been sent or discarded.
 export class Session {
   subject;
   grant;
   [exchange]; // The session's use of a client's connection, if the package serves that connection.
   [hasFailed] = false; // An exception has interrupted the termination, so the session is never confirmed.
   #controller = new AbortController();
-  #sockets = new Set();
+  #sockets = new Map(); // For each attached socket, the number of its first bytes for which the session need not wait.
   #promises = 0; // The number of tracked promises that are pending.
   #handlers = new Set(); // The handlers that have been called and have given no evidence that they have finished.
   #isMarkedFinished = false;
@@ -120,8 +122,9 @@ export class Session {
   }
 
   attach(socket) {
-    if (this[isActive]) this.#sockets.add(socket);
-    else this.#contain(() => reset(socket));
+    upstreamOf(socket);
+    if (this.#onConfirm && !this.#sockets.has(socket)) this.#sockets.set(socket, socket.bytesWritten);
+    if (!this[isActive]) this.#discard(socket);
     return socket;
   }
 
@@ -159,8 +162,7 @@ export class Session {
   }
 
   [resetSockets]() {
-    for (const socket of this.#sockets) this.#contain(() => reset(socket));
-    this.#sockets.clear();
+    for (const socket of this.#sockets.keys()) this.#discard(socket);
   }
 
   [terminate](reason, detail) {
@@ -169,6 +171,11 @@ export class Session {
     if (!this.signal.aborted) this.#contain(() => this[exchange]?.terminate(createDenial({ reason, detail })));
     this[resetSockets]();
     this.#controller.abort(new TerminatedError(reason, detail));
+  }
+
+  #discard(socket) {
+    upstreamOf(socket).discard();
+    this.#contain(() => reset(socket));
   }
 
   // Runs a step that can call the program's code. Its exception must not reach the reader of the event stream.
@@ -193,6 +200,12 @@ export class Session {
 
   #confirmIfIdle() {
     if (this.#promises > 0 || this[hasUnfinishedHandler] || this[hasFailed]) return;
+    for (const [socket, earlierBytes] of this.#sockets) {
+      const upstream = upstreamOf(socket);
+      if (upstream.mayHaveUnsent(earlierBytes))
+        this.track(upstream.waitSent().then(() => this.#sockets.set(socket, socket.bytesWritten)));
+    }
+    if (this.#promises > 0) return;
     this.#onConfirm?.();
     this.#onConfirm = undefined;
     this.#sockets.clear();

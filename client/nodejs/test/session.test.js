@@ -7,11 +7,13 @@ import http2 from "node:http2";
 import https from "node:https";
 import net from "node:net";
 import test from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import tls from "node:tls";
 import { promisify } from "node:util";
 
 import { UnavailableError, connect, protectConnections, protectServer, sessionOf } from "@lapse/session";
 
+import { isActive } from "../session.js";
 import { eventually, get, lapse, pkiFile, withFixture } from "./fixture.js";
 
 const EXIT_EXPOSED = 5; // The exit code of `lapse revoke` if a session is still open.
@@ -126,6 +128,52 @@ test("a TLS connection is reset", () =>
     const closed = assert.rejects(once(socket, "close"), { code: "ECONNRESET" });
     assert.equal(await revoke(), 0);
     await closed;
+  }));
+
+const UPLOAD_SIZE = 1 << 20; // This fits into the kernel's send buffer, but not into the server's receive buffer.
+
+// Writes an upload in a session, calls `finish` with the socket, and closes the session. Returns the server's socket,
+// which has not been read.
+async function queueUpload({ agent, access, listen }, isSecure, finish) {
+  const server = isSecure ? tls.createServer(credentials("node1")) : net.createServer({ allowHalfOpen: true });
+  const options = { host: "127.0.0.1", port: await listen(server), rejectUnauthorized: false };
+  const accepted = once(server, isSecure ? "secureConnection" : "connection");
+  const session = await agent.begin(access);
+  const socket = session.attach((isSecure ? tls : net).connect(options).on("error", () => {}));
+  const [target] = await accepted;
+  await new Promise((resolve) => socket.resume().write(Buffer.alloc(UPLOAD_SIZE), resolve));
+  await finish(socket);
+  session.close();
+  return { target: target.on("error", () => {}), session, socket };
+}
+
+const FINISHES = [(socket) => once(socket.destroy(), "close"), (socket) => socket.end().destroy(), () => {}];
+const queueUploads = (fixture) =>
+  Promise.all([false, true].flatMap((isSecure) => FINISHES.map((finish) => queueUpload(fixture, isSecure, finish))));
+
+test("a revocation discards the upload of a closed session, whether or not its socket is closed", () =>
+  withFixture(async (fixture) => {
+    const uploads = await queueUploads(fixture);
+    await sleep(200); // Allows time for a confirmation, which must not be sent.
+    assert.equal(await fixture.revoke(), 0);
+    const sizes = await Promise.all(
+      uploads.map(async ({ target, socket }) => (socket.destroy(), (await readAll(target.end())).length)),
+    );
+    assert(Math.max(...sizes) < UPLOAD_SIZE / 2, `received: ${sizes}`);
+  }));
+
+test("a session is confirmed when its upload has been sent completely", () =>
+  withFixture(async (fixture) => {
+    const uploads = await queueUploads(fixture);
+    for (const { target } of uploads) {
+      let received = 0;
+      target.on("data", (data) => (received += data.length));
+      await eventually(() => received === UPLOAD_SIZE);
+    }
+    await eventually(() => uploads.every(({ session }) => !session[isActive]));
+    assert.equal(await fixture.revoke(), 0);
+    assert(uploads.every(({ session }) => !session.signal.aborted));
+    for (const { target } of uploads) target.destroy();
   }));
 
 test("a token identifies the client", () =>

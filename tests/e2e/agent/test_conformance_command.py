@@ -27,7 +27,7 @@ pytestmark = pytest.mark.no_sanitizer
 COMMAND, RULES = ROOT / "scripts/conformance", "docs/reference/agent-protocol.md"
 HTTP = "127.0.0.1:{port}", "127.0.0.1:{upstream}"
 TCP = "{port}", "127.0.0.1", "{upstream}", "db/orders", "{certificate}", "{key}", "{ca}"
-PASSED = "The program passed all 23 scenarios."
+PASSED = "The program passed all 24 scenarios."
 EXIT_FAILED, EXIT_UNTESTED, EXIT_USAGE = 1, 3, 64
 
 TERMINATE = 'self._sessions[name]._terminate(event["reason"], event["detail"])'
@@ -94,6 +94,7 @@ FURTHER_DEFECTS = {
     ),
     "ignores events": ("close-every-named-connection", {TERMINATE: "pass"}),
     "closes gracefully": ("discard-buffered-data", {"else _reset(sock))": "else None)"}),
+    "leaves an upload to the kernel": ("discard-buffered-data", {"if _has_unsent_data(writer):": "if False:"}),
     "reports only terminations": ("report-every-closed-connection", {REPORT: "if session._termination:"}),
     "ignores unknown names": (
         "report-unknown-names",

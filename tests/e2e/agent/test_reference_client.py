@@ -127,6 +127,29 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await sessions, ["SHUTDOWN"])
         await asyncio.to_thread(self.confirm_exits, self.program)
 
+    async def queue_upload(self, access, size):
+        """Returns the server's socket of a session that has written an upload, closed its writer and exited."""
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+        async with self.client.session(**access, action="read") as session:
+            _, writer = await asyncio.open_connection(*listener.getsockname())
+            session.attach(writer)
+            writer.write(bytes(size))
+            await writer.drain()
+            writer.close()
+        return self.enterContext(listener.accept()[0].makefile("rb"))
+
+    async def test_G5_a_session_lasts_until_the_data_of_a_closed_writer_is_sent_or_discarded(self):
+        sessions = await self.open_sessions(1)
+        complete = await self.queue_upload(self.access, 16384)
+        self.assertEqual(len(await asyncio.to_thread(complete.read)), 16384)
+        await wait_until("the complete upload has no session", lambda: len(self.client._sessions) == 1)
+        revoked = await self.queue_upload(self.access, 16384)
+        await self.assert_revocation_is_enforced()
+        with self.assertRaises(ConnectionResetError):
+            await asyncio.to_thread(revoked.read)
+        await sessions
+
     async def test_a_session_survives_a_blocked_event_loop(self):
         sessions = await self.open_sessions(1)
         time.sleep(lapse_session.SILENCE_TIMEOUT_S + 0.5)

@@ -16,6 +16,8 @@ from tests.support.proxies import Process
 
 pytestmark = pytest.mark.no_sanitizer
 
+FIN_WAIT1 = "04"  # A state in /proc/net/tcp.
+
 # This proxy has no TLS, which asyncio cannot half-close. SIGUSR1 starts a process that inherits all sockets.
 # The user is the subject in the client's first line.
 PLAIN_PROXY = """
@@ -146,23 +148,25 @@ class Relays(AgentCase):
     def queue_upload(self, proxy, user, size):
         """Returns the server's socket after both sides have closed, with most of an upload queued at the proxy."""
         client, server = self.connect(proxy, user)
-        server.shutdown(socket.SHUT_WR)
-        self.assertEqual(read_all(client), b"")
+        upstream = f":{server.getpeername()[1]:04X} 0100007F:{server.getsockname()[1]:04X} "
         client.sendall(bytes(size))
         socket.socket.shutdown(client, socket.SHUT_WR)
-        last_ack = f":{server.getpeername()[1]:04X} 0100007F:{server.getsockname()[1]:04X} 09 "
-        eventually("the proxy has queued its FIN", lambda: last_ack in Path("/proc/net/tcp").read_text())
+        eventually("the proxy has queued its FIN", lambda: upstream + FIN_WAIT1 in Path("/proc/net/tcp").read_text())
+        server.shutdown(socket.SHUT_WR)
+        self.assertEqual(read_all(client), b"")
         return server
 
-    def test_G5_the_go_example_discards_the_queued_upload_of_a_closed_connection(self):
+    def test_G5_a_proxy_discards_the_queued_upload_of_a_closed_connection(self):
         self.create_grant("dev2")
         self.listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
-        with self.run_proxy("go-tls") as proxy:
-            revoked, bystander = (self.queue_upload(proxy, user, 16384) for user in ("dev1", "dev2"))
-            self.assertIn("ENFORCED", self.revoke(self.grant))
-            self.assert_reset(revoked)
-            self.assertEqual(len(read_all(bystander)), 16384)
-            eventually("the complete upload has no session", lambda: self.resource not in self.list_sessions())
+        for index, kind in enumerate(self.commands):
+            grant = self.create_grant("dev1") if index else self.grant
+            with self.subTest(kind), self.run_proxy(kind) as proxy:
+                revoked, bystander = (self.queue_upload(proxy, user, 16384) for user in ("dev1", "dev2"))
+                self.assertIn("ENFORCED", self.revoke(grant))
+                self.assert_reset(revoked)
+                self.assertEqual(len(read_all(bystander)), 16384)
+                eventually("the complete upload has no session", lambda: self.resource not in self.list_sessions())
 
     def list_sessions(self):
         return self.cluster.lapse("operator", "sessions", "--output", "json").stdout
