@@ -34,11 +34,11 @@ import (
 )
 
 const (
-	defaultAddress = "http://127.0.0.1:7480"
-	silenceTimeout = 5 * time.Second  // The agent sends a keepalive twice a second.
-	readGrace      = time.Second      // The last part of silenceTimeout, in which a process that was paused reads its keepalives.
-	requestTimeout = 15 * time.Second // A check can wait for the cluster, if its grant has a use limit.
-	idleTimeout    = 5 * time.Second  // Shorter than the agent's, so that the agent never closes a pooled connection.
+	defaultAddress = "unix:/run/lapse-agent/http.sock" // Any local account could take a port while the agent is stopped.
+	silenceTimeout = 5 * time.Second                   // The agent sends a keepalive twice a second.
+	readGrace      = time.Second                       // The last part of silenceTimeout, in which a process that was paused reads its keepalives.
+	requestTimeout = 15 * time.Second                  // A check can wait for the cluster, if its grant has a use limit.
+	idleTimeout    = 5 * time.Second                   // Shorter than the agent's, so that the agent never closes a pooled connection.
 	retryInterval  = 200 * time.Millisecond
 	lockPort       = 7480 // A UDP port, on which no data is exchanged.
 	poolSize       = 32
@@ -63,7 +63,8 @@ type Config struct {
 	// restarts, because a restart confirms that the connections of the previous process are closed.
 	Program string
 
-	// Address is "http://HOST:PORT" or "unix:/PATH". The default is $LAPSE_AGENT, or else http://127.0.0.1:7480.
+	// Address is "http://HOST:PORT" or "unix:/PATH". The default is $LAPSE_AGENT, or else
+	// unix:/run/lapse-agent/http.sock.
 	Address string
 
 	// ErrorLog receives problems with the agent. The default is the standard logger.
@@ -167,7 +168,11 @@ func newAgent(config Config) (*Agent, error) {
 		network, address, a.url = "tcp", parsed.Host, "http://"+parsed.Host
 	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, address)
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err != nil {
+			return nil, fmt.Errorf("%w; start the agent, or set LAPSE_AGENT or Config.Address to its address", err)
+		}
+		return conn, nil
 	}
 	a.checks = &http.Transport{DialContext: dial, MaxConnsPerHost: poolSize, MaxIdleConnsPerHost: poolSize, IdleConnTimeout: idleTimeout}
 	a.confirmations, a.streams = a.checks.Clone(), a.checks.Clone()

@@ -9,7 +9,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Session, UnavailableError, createDenial, hasFailed, reportError, terminate } from "./session.js";
 
-const DEFAULT_ADDRESS = "http://127.0.0.1:7480";
+const DEFAULT_ADDRESS = "unix:/run/lapse-agent/http.sock"; // Any local account could take a port while the agent is stopped.
+const CONNECT_REMEDY = "start the agent, or set LAPSE_AGENT or the option address to its address";
 const SILENCE_TIMEOUT_MS = 5000; // The agent sends a keepalive twice a second.
 const REQUEST_TIMEOUT_MS = 15000; // A check can wait for the cluster, if its grant has a use limit.
 const IDLE_TIMEOUT_MS = 5000; // Shorter than the agent's, so that the agent never closes a pooled connection.
@@ -367,8 +368,9 @@ class Agent {
   async #maintainRegistration() {
     for (let reported; !this.#isClosing;) {
       const error = await this.#serveRun().catch((error) => error);
+      const remedy = error?.syscall === "connect" ? `; ${CONNECT_REMEDY}` : "";
       if (error && error.message !== reported)
-        this[reportError](new UnavailableError(`cannot register at the agent; retrying: ${error.message}`));
+        this[reportError](new UnavailableError(`cannot register at the agent; retrying: ${error.message}${remedy}`));
       reported = error?.message;
       if (!this.#isClosing) await sleep(RETRY_INTERVAL_MS);
     }

@@ -7,7 +7,7 @@ export interface ConnectOptions {
    * restarts, because a restart confirms that the connections of the previous process are closed.
    */
   program: string;
-  /** `http://HOST:PORT` or `unix:/PATH`. The default is `$LAPSE_AGENT`, or else `http://127.0.0.1:7480`. */
+  /** `http://HOST:PORT` or `unix:/PATH`. The default is `$LAPSE_AGENT`, or else `unix:/run/lapse-agent/http.sock`. */
   address?: string;
   /** Aborts the wait for the first registration, which includes the wait for another process to release the name. */
   signal?: AbortSignal;

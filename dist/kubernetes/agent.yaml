@@ -56,6 +56,8 @@ spec:
       containers:
         - name: reports
           image: registry.example.com/shop/reports:1
+          env:
+            - {name: LAPSE_AGENT, value: "http://127.0.0.1:7480"} # The session clients default to a Unix socket.
           securityContext: *restricted
       volumes:
         - name: lapse-config

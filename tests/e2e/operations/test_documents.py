@@ -49,7 +49,6 @@ class DocumentsTest(unittest.TestCase):
         reader.values |= {
             "DIR": str(cluster),
             "no_proxy": "127.0.0.1",
-            "LAPSE_AGENT": f"http://127.0.0.1:{agent}",
             "BASH_FUNC_lapse_as%%": reader.take("lapse_as()").removeprefix("lapse_as"),
         }
 
@@ -71,7 +70,7 @@ class DocumentsTest(unittest.TestCase):
         )
         start_job("docs/examples/order_feed.py")
         reader.run_command("lapse pki issue")
-        start_job("docs/examples/tcp_proxy.py")
+        start_job("LAPSE_AGENT=")
         reader.run_command("cat")
         download = reader.take("curl") + " --max-time 2"
         denied = eventually(
