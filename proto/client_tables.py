@@ -35,7 +35,7 @@ SCALARS = {
 REPEATED = {"STRING": "STRINGS", "ENUM": "ENUMS", "MESSAGE": "MESSAGES"}
 # The bytes that fill a 64-bit word after a member of these C types.
 PADDING = {"bool": 7, "uint32_t": 4, "enum": 4}
-CALL_FLAGS = {"public", "async", "waits"}
+CALL_FLAGS = {"public", "async", "waits", "enforces"}
 
 PUBLIC_HEADER = """/* The structs and enums of liblapse. Include lapse.h, whose conventions apply here.
  *
@@ -138,7 +138,7 @@ class Schema:
             if section in self.messages:
                 known = {"struct", "public"} | {field.name for field in self.messages[section].field}
             elif section in self.enums:
-                known = {"enum", "constants", "public"}
+                known = {"enum", "constants", "public", "zero"}
             elif section in ("calls", "count_max", "layouts"):
                 continue
             else:
@@ -170,6 +170,10 @@ class Schema:
     def enum(self, name):
         return self.setting(name, "enum", "lapse_" + snake(last(name)))
 
+    def zero_constant(self, name):
+        """Returns the number of the C constant for an enum's value 0."""
+        return int(self.setting(name, "zero", "0"))
+
     def count_max(self, message, field):
         path = f"{message.removeprefix(PACKAGE + '.')}.{field}"
         return [bound for pattern, bound in self.bounds if fnmatch.fnmatchcase(path, pattern)][-1]
@@ -183,12 +187,16 @@ class Enum:
         self.values = {
             value.number: value.name for value in schema.enums[name].value if not value.name.endswith("_UNSPECIFIED")
         }
+        self.comments = {value: schema.comments[f"{name}.{value}"] for value in self.values.values()}
+        if zero := schema.zero_constant(name):
+            self.values |= {0: "DEFAULT", zero: self.values[0]}
+            self.comments["DEFAULT"] = "The call's default."
         self.signature = f"const char *{self.c_name}_name(enum {self.c_name} value)"
 
     def declaration(self):
         prefix, comments = self.schema.setting(self.name, "constants", "LAPSE_"), self.schema.comments
         lines = (
-            c_comment(comments[f"{self.name}.{value}"], "    ") + f"    {prefix}{value} = {number}"
+            c_comment(self.comments[value], "    ") + f"    {prefix}{value} = {number}"
             for number, value in self.values.items()
         )
         return f"\n{c_comment(comments[self.name])}enum {self.c_name} {{\n" + ",\n".join(lines) + "\n};\n"
@@ -257,7 +265,8 @@ class Struct:
             return *SCALARS[Field.TYPE_BYTES], []
         if type_name in self.schema.enums:
             self.uses.append(type_name)
-            return "ENUM", f"enum {self.schema.enum(type_name)}", []
+            zero = self.schema.zero_constant(type_name)
+            return "ENUM", f"enum {self.schema.enum(type_name)}", [f".zero_constant = {zero}"] if zero else []
         if type_name in self.schema.messages:
             self.uses.append(type_name)
             struct = self.schema.struct(type_name)
@@ -389,10 +398,11 @@ class Call:
         name, (service, _, method) = bare(self.function), self.name.rpartition(".")
         has_request_id = any(field.name == "request_id" for field in self.schema.messages[self.input.name].field)
         request_id = f"offsetof(struct {self.input.c_name}, request_id)" if has_request_id else "CALL_NO_REQUEST_ID"
+        wait = f", .wait_offset = offsetof(struct {self.input.c_name}, wait)" if "enforces" in self.flags else ""
         text = f"""
 static const struct call_method {name}_method = {{
     "/{service}/{method}", &{self.input.table}, &{self.output.table}, {request_id},
-    {str("waits" in self.flags).lower()}}};
+    {str("waits" in self.flags).lower()}{wait}}};
 
 {self.blocking()}
 {{

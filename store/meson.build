@@ -135,6 +135,7 @@ store_sources = [
     'operations/presenters.c',
     'operations/query.c',
     'operations/remaining_access.c',
+    'operations/side_effects.c',
     'operations/store.c',
     'operations/waiting.c',
     'snapshot/restore.c',

@@ -29,7 +29,8 @@ static void end_all_items(struct cluster *cluster)
     struct lapse_error error;
     lapse_result result = lapse_ok();
     snprintf(label, sizeof label, CLUSTER_LABEL "=%s", cluster->run);
-    const struct lapse_bulk_revoke_args args = {.filter = {.label = label}, .reason = "the benchmark has finished"};
+    const struct lapse_bulk_revoke_args args = {
+        .filter = {.label = label}, .reason = "the benchmark has finished", .wait = LAPSE_WAIT_COMMITTED};
     for (int empty_rounds = 0; empty_rounds < 2; usleep(LATE_US)) {
         result = lapse_bulk_revoke(cluster->admin, &args, CLUSTER_TIMEOUT_MS, &ended, &error);
         if (!lapse_is_ok(result))
@@ -175,6 +176,7 @@ static lapse_result start_cluster(const struct system_options *options, struct s
     cluster->system.kind = &kind_lapse;
     cluster->system.tuning = options->tuning;
     cluster->keep = options->keep;
+    cluster->wait = LAPSE_WAIT_COMMITTED;
     cluster->is_ours = options->endpoints == NULL;
     random_bytes(&nonce, sizeof nonce);
     snprintf(cluster->run, sizeof cluster->run, "%08x", nonce);

@@ -141,7 +141,7 @@ lapse_result cli_read_lock_revision(struct cli *cli, uint64_t *revision, struct 
 {
     const struct lapse_list_objects_args args = {.page_size = 1};
     struct lapse_lock_list list;
-    *revision = 0;
+    *revision = 1;
     lapse_result result = lapse_list_locks(cli->client, &args, cli->timeout_ms, &list, error);
     if (!lapse_is_ok(result))
         return result.code == LAPSE_PERMISSION_DENIED ? lapse_ok() : result;

@@ -32,8 +32,9 @@ lapse_result cli_list_each(struct cli *cli, const struct cli_list *list, const v
 lapse_result cli_find_lock(struct cli *cli, enum lapse_lock_kind kind, const char *target, struct lapse_lock_list *list,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Reads the cluster's revision for an unlock, which then cannot lift a later lock. Sets `*revision` to 0 for a caller
- * that may not read locks, because the unlock's own error is clearer. Returns any other error of Locks.List. */
+/* Reads the cluster's revision for an unlock, which then cannot lift a later lock. A caller that may not read locks
+ * gets revision 1, which precedes every lock, because the unlock's own error is clearer. Returns any other error of
+ * Locks.List. */
 lapse_result cli_read_lock_revision(struct cli *cli, uint64_t *revision, struct lapse_error *error) LAPSE_MUST_USE;
 
 struct cli_table {

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/random.h"
 #include "client/lib/call.h"
+#include "proto/command/levels.h"
 #include "proto/grant/token.h"
 
 void lapse_grant_free(struct lapse_grant *grant)
@@ -41,6 +42,23 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE])
         *id++ = digits[b[i] & 15];
     }
     *id = '\0';
+}
+
+enum lapse_wait client_commit_wait_at(uint32_t feature_level)
+{
+    return feature_level >= LEVEL_SEVENTH ? LAPSE_WAIT_COMMITTED : LAPSE_WAIT_DEFAULT;
+}
+
+lapse_result client_choose_commit_wait(struct lapse_client *client, uint32_t timeout_ms, enum lapse_wait *wait,
+                                       struct lapse_error *error)
+{
+    struct lapse_cluster_status status = {0};
+    const lapse_result result = lapse_cluster_status(client, NULL, timeout_ms, &status, error);
+    if (!lapse_is_ok(result) && result.code != LAPSE_PERMISSION_DENIED)
+        return result;
+    *wait = client_commit_wait_at(status.level);
+    lapse_cluster_status_free(&status);
+    return lapse_ok();
 }
 
 /* --- Tokens ------------------------------------------------------------------------------------------------------- */

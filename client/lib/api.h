@@ -20,6 +20,14 @@ void lapse_call_cancel(struct lapse_call *call);
 /* Releases the handle, before or after the callback, without cancelling the call. Accepts NULL. */
 void lapse_call_free(struct lapse_call *call);
 
+/* Returns the `wait` with which a change of roles, eligibility, policies or accounts returns at its commit. Below
+ * feature level 7 that is LAPSE_WAIT_DEFAULT, because older nodes reject the field. */
+enum lapse_wait client_commit_wait_at(uint32_t feature_level);
+/* Reads the cluster's feature level, and sets `*wait` to the result of client_commit_wait_at. Returns the errors of
+ * Cluster.Status, except PERMISSION_DENIED, which the change itself reports more clearly. */
+lapse_result client_choose_commit_wait(struct lapse_client *client, uint32_t timeout_ms, enum lapse_wait *wait,
+                                       struct lapse_error *error) LAPSE_MUST_USE;
+
 /* Returns the complete event of which on_event received a summary. It is valid until on_event returns. */
 const struct lapse_event *watch_event_details(const struct lapse_watch_event *summary);
 

@@ -14,6 +14,8 @@ struct call_method {
     size_t request_id_offset;
     bool takes_time;    /* The method may block for a long time, so a slow response does not indicate a failed node. */
     bool delivers_once; /* The stream is not retried after its first message, so no message is delivered twice. */
+    /* Offset of an `enum lapse_wait` whose default is sent as ENFORCED, or 0. The first member is the request ID. */
+    size_t wait_offset;
 };
 
 /* Delivers the outcome of a call exactly once, on the client's thread. `result` is the method's output struct, or NULL

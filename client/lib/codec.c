@@ -161,7 +161,9 @@ static void put_field(struct wire_writer *writer, const struct codec_field *fiel
         put_repeated(writer, field, object);
         break;
     default:
-        if (is_given(field, object))
+        if (field->zero_constant != 0 && scalar_of(field, object) == field->zero_constant)
+            wire_put_present_uint(writer, field->number, 0);
+        else if (is_given(field, object))
             wire_put_present_uint(writer, field->number, scalar_of(field, object));
         else
             wire_put_uint(writer, field->number, scalar_of(field, object));
@@ -375,7 +377,7 @@ static bool decode_field(const struct codec_field *field, const struct wire_fiel
     if (in->type != WIRE_VARINT)
         return false;
     note_presence(field, object);
-    scalar_set(field, object, in->value);
+    scalar_set(field, object, in->value == 0 ? field->zero_constant : in->value);
     return true;
 }
 

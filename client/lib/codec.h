@@ -40,6 +40,8 @@ struct codec_field {
      * offset is 0 for all other fields, so a presence flag must never be a struct's first member. An absent message is
      * all zeros, and its strings are NULL. */
     size_t presence_offset;
+    /* For an enum in a oneof, the constant for a present value 0. The member is 0 if the field is absent. */
+    uint32_t zero_constant;
 };
 
 struct codec_message {

@@ -1,4 +1,5 @@
-/* Revokes a grant with a blocking call, and prints its new state and the revision of the change.
+/* Revokes a grant with a blocking call, and prints its new state and the revision of the change. The call succeeds only
+ * when the enforcement points deny the access and have terminated its sessions.
  *
  *   cc revoke.c $(pkg-config --cflags --libs lapse) -o revoke
  *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./revoke GRANT-ID REASON */

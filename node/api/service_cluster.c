@@ -33,6 +33,8 @@ static lapse_result prepare_set_roles(const struct unary_request *request, struc
     if (lapse_is_ok(result))
         result =
             parse_scope(call, message->binding.scope, message->binding.scope_count, &command.set_roles.scope, error);
+    if (lapse_is_ok(result))
+        result = parse_wait(call, WAIT_FIELDS(message), error);
     if (!lapse_is_ok(result))
         return result;
     command.set_roles.member = slice_str(message->binding.member);
@@ -236,7 +238,7 @@ static lapse_result prepare_upgrade(const struct unary_request *request, struct 
 static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/Status", StatusRequest, CORE_STATUS, NULL),
     UNARY_METHOD("/lapse.v1.Cluster/ListMembers", ListMembersRequest, CORE_MEMBERS, prepare_list_members),
-    UNARY_METHOD("/lapse.v1.Cluster/SetRoles", SetRolesRequest, CORE_COMMIT, prepare_set_roles),
+    UNARY_METHOD("/lapse.v1.Cluster/SetRoles", SetRolesRequest, CORE_SET_ROLES, prepare_set_roles),
     UNARY_METHOD("/lapse.v1.Cluster/SetDomain", SetDomainRequest, CORE_COMMIT, prepare_set_domain),
     UNARY_METHOD("/lapse.v1.Cluster/RegisterCertificate", RegisterCertificateRequest, CORE_COMMIT,
                  prepare_register_certificate),

@@ -42,9 +42,19 @@ lapse_result parse_revoke(struct core_call *call, const lapse_v1_EndRequest *mes
 lapse_result parse_bulk_revoke(struct core_call *call, const lapse_v1_BulkRevokeRequest *message,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Parses the level (a lapse.v1.WaitLevel) that a change waits for, and the maximum wait. */
-lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
-                        struct lapse_error *error) LAPSE_MUST_USE;
+/* The fields of a request that select the level that a change waits for, and the maximum wait. */
+struct wait_fields {
+    bool is_present;
+    uint32_t level; /* lapse.v1.WaitLevel */
+    uint32_t ms;
+};
+#define WAIT_FIELDS(message)                                                                                           \
+    ((struct wait_fields){(message)->which_optional_wait != 0, (uint32_t)(message)->wait, (message)->wait_ms})
+
+/* Sets the call's wait. A request without `wait` waits for ENFORCED. */
+lapse_result parse_wait(struct core_call *call, struct wait_fields wait, struct lapse_error *error) LAPSE_MUST_USE;
+/* Rejects a wait, for a method that shares its request's type with a revocation. */
+lapse_result parse_no_wait(struct wait_fields wait, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns how long a call waits for a barrier. `timeout_ms` is the call's total timeout, and `open_ended` means that
  * its caller set no deadline. `requested_ms` is the requested wait, or 0 for the maximum. The wait ends shortly before

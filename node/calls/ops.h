@@ -8,6 +8,7 @@
 
 #include "proto/command/exposure.h"
 #include "raft/log/log_position.h"
+#include "store/side_effects.h"
 #include "store/store.h"
 
 struct barrier_waiters;
@@ -18,6 +19,8 @@ enum core_op {
     CORE_WRITE,         /* `wait` -> MutationResponse */
     CORE_BULK_REVOKE,   /* `wait` -> BulkRevokeResponse */
     CORE_CHANGE,        /* `wait` -> ChangeResponse, for a governance command */
+    CORE_CHANGE_BASIS,  /* `wait` -> ChangeResponse, for a command after which the cluster may revoke grants */
+    CORE_SET_ROLES,     /* Like CORE_CHANGE_BASIS -> CommitResponse */
     CORE_END_SESSION,   /* `ending` -> EndSessionResponse, after termination */
     CORE_COMMIT,        /* -> CommitResponse, for a command that has no barrier */
     CORE_SEED_ROLES,    /* Like CORE_COMMIT, but runs as the cluster's first operator (`lapsed --dev`). */
@@ -102,17 +105,23 @@ struct core_op_spec {
 /* Writes the response of a unary call. `barrier` is NULL if the store has no barrier for the call's command. */
 typedef lapse_result (*core_wait_encoder)(struct core_call *call, const struct barrier *barrier);
 
-/* A call's wait for the barrier of its command (barrier_wait.h). */
+/* A call's wait for the barrier of its command (barrier_wait.h), or for those of its side effects (change_wait.h). */
 struct core_wait {
     uint32_t level;   /* lapse.v1.WaitLevel */
+    bool is_default;  /* The request has no `wait`. */
     int64_t until_us; /* Deadline of the wait, in boot time. */
+
+    /* Private to change_wait.c. */
+    struct side_effect_search search;
+    core_step *respond;
 
     /* Private to barrier_wait.c and barrier_response.c. */
     uint64_t barrier;
     const char *verb; /* Describes the command in a message, such as "revoked". */
     core_wait_encoder encode;
-    struct barrier_waiters *waiters; /* NULL unless the call is waiting. */
-    LIST_ENTRY(core_call) in_waiters;
+    core_step *on_success;            /* If it is not NULL, it runs instead of a successful response. */
+    struct barrier_waiters *waiters;  /* NULL unless the call is waiting. */
+    LIST_ENTRY(core_call) in_waiters; /* In the list of `waiters`, or in that of change_wait.c. */
 };
 
 /* A call's wait for the termination of a session. */

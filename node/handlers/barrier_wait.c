@@ -100,6 +100,10 @@ static void complete_call(struct core_call *call, const struct barrier *barrier)
     struct core_wait *wait = &call->state.wait;
     lapse_result encoded = lapse_ok();
     stop_waiting(call);
+    if (call->error.code == LAPSE_OK && wait->on_success != NULL) {
+        wait->on_success(call);
+        return;
+    }
     if (call->error.code != LAPSE_OK)
         error_set_outcome(&call->error, barrier != NULL && barrier->done ? barrier->outcome : OUTCOME_PENDING,
                           wait->barrier);
@@ -272,6 +276,14 @@ static lapse_result encode_change(struct core_call *call, const struct barrier *
 void barrier_wait_on_change(struct core_call *call, const struct store_outcome *outcome)
 {
     respond_or_wait(call, outcome, "committed", encode_change); /* A change such as a lock revokes nothing. */
+}
+
+void barrier_wait_for(struct core_call *call, uint64_t barrier, core_step *on_success)
+{
+    call->state.wait.barrier = barrier;
+    call->state.wait.verb = "revoked";
+    call->state.wait.on_success = on_success;
+    start_waiting(call);
 }
 
 /* --- Inputs that mark a barrier as changed ------------------------------------------------------------------------ */

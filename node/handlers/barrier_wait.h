@@ -1,4 +1,4 @@
-/* Calls that wait for a barrier: revocations and other changes with `wait`.
+/* Calls that wait for a barrier: revocations and other changes, unless their `wait` is COMMITTED.
  *
  *   revocation applied here --+--> nothing to wait for, or already complete ------------> response
  *                             '--> WAITING --barrier complete in the local store, or all
@@ -42,6 +42,9 @@ void barrier_waits_free(struct barrier_waits *waits);
 void barrier_wait_on_mutation(struct core_call *call, const struct store_outcome *outcome);
 void barrier_wait_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome);
 void barrier_wait_on_change(struct core_call *call, const struct store_outcome *outcome);
+/* Waits until a barrier reaches the call's wait level, and then runs `on_success`, possibly before this function
+ * returns. Any other result completes the call with an error. */
+void barrier_wait_for(struct core_call *call, uint64_t barrier, core_step *on_success);
 /* Cancels the wait of a call whose `is_abandoned` is set. Any thread. */
 void barrier_wait_abandon(struct core_call *call);
 

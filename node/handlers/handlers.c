@@ -5,12 +5,14 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "node/handlers/barrier_wait.h"
+#include "node/handlers/change_wait.h"
 #include "node/handlers/handlers_internal.h"
 
 struct handlers *handlers_new(const struct core_context *context, const struct handler_parts *parts)
 {
     struct handlers *handlers = mem_calloc(1, sizeof *handlers);
-    *handlers = (struct handlers){.context = context, .parts = *parts, .endings.due_us = INT64_MAX};
+    *handlers = (struct handlers){
+        .context = context, .parts = *parts, .endings.due_us = INT64_MAX, .changes.due_us = INT64_MAX};
     handlers->barrier_waits = barrier_waits_new(context, parts->leases, parts->barriers);
     return handlers;
 }
@@ -40,12 +42,14 @@ void handlers_on_leadership(struct handlers *handlers, uint64_t leader)
 void handlers_flush(struct handlers *handlers)
 {
     barrier_waits_flush(handlers->barrier_waits);
+    change_waits_flush(handlers);
     session_waits_flush(handlers);
 }
 
 int64_t handlers_next_due_us(const struct handlers *handlers)
 {
-    return min_i64(barrier_waits_next_due_us(handlers->barrier_waits), handlers->endings.due_us);
+    return min_i64(barrier_waits_next_due_us(handlers->barrier_waits),
+                   min_i64(handlers->endings.due_us, handlers->changes.due_us));
 }
 
 void handlers_housekeep(struct handlers *handlers)
@@ -59,12 +63,15 @@ void handlers_housekeep(struct handlers *handlers)
 void handlers_refuse_waits(struct handlers *handlers)
 {
     barrier_waits_refuse(handlers->barrier_waits);
+    change_waits_refuse(handlers);
     session_waits_refuse(handlers);
 }
 
 void handlers_end_waits(struct handlers *handlers)
 {
     barrier_waits_end(handlers->barrier_waits);
+    handlers->changes.ended = true;
+    change_waits_refuse(handlers);
     handlers->endings.ended = true;
     session_waits_refuse(handlers);
 }

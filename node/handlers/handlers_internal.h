@@ -20,6 +20,11 @@ struct handlers {
         int64_t due_us; /* No call times out before this time. */
         bool ended;
     } endings; /* session_wait.c: calls that wait for the termination of a session. */
+    struct {
+        LIST_HEAD(, core_call) calls;
+        int64_t due_us; /* No call needs a flush before this time, unless the store changes. */
+        bool ended;
+    } changes; /* change_wait.c: calls that search for the side effects of their change. */
 
     /* cluster_changes.c */
     struct core_call *transfer; /* The call that waits for a leadership transfer, or NULL. */

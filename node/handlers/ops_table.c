@@ -1,5 +1,6 @@
 /* The table of operations, and the handlers that belong to no other file. */
 #include "node/handlers/barrier_wait.h"
+#include "node/handlers/change_wait.h"
 #include "node/handlers/handlers_internal.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/cluster.pb.h"
@@ -50,6 +51,8 @@ const struct core_op_spec core_ops[CORE_OPS] = {
     [CORE_WRITE] = {.on_written = barrier_wait_on_mutation, .abandon = barrier_wait_abandon},
     [CORE_BULK_REVOKE] = {.on_written = barrier_wait_on_bulk_revocation, .abandon = barrier_wait_abandon},
     [CORE_CHANGE] = {.on_written = barrier_wait_on_change, .abandon = barrier_wait_abandon},
+    [CORE_CHANGE_BASIS] = {.on_written = change_wait_on_change, .abandon = barrier_wait_abandon},
+    [CORE_SET_ROLES] = {.on_written = change_wait_on_commit, .abandon = barrier_wait_abandon},
     [CORE_END_SESSION] = {.on_written = session_wait_begin},
     [CORE_COMMIT] = {.on_written = respond_with_commit},
     [CORE_SEED_ROLES] = {begin_seed, .on_written = respond_with_commit, .is_internal = true},

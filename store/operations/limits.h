@@ -45,5 +45,7 @@
 #define LIMIT_REVIEWS_PER_REQUESTER 64u
 /* Maximum number of grants that a query for the access that remains after a revocation or lock examines. */
 #define LIMIT_REMAINING_SCAN 10000u
+/* Maximum number of barrier IDs or grants that one step of a search for side effects examines (about 1 ms). */
+#define LIMIT_SIDE_EFFECT_SCAN 10000u
 
 #endif

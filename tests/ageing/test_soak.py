@@ -142,7 +142,9 @@ class Soak(unittest.TestCase):
         grants = [response.grant for response in self.call_all("dev1", "Request", node, requests)]
         self.decisions.update(map(self.application.use, self.previous[:2]))
         revocations = [
-            messages("grants").EndRequest(request_id=str(uuid.uuid4()), grant_id=grant.id, reason="done")
+            messages("grants").EndRequest(
+                request_id=str(uuid.uuid4()), grant_id=grant.id, reason="done", wait="COMMITTED"
+            )
             for grant in self.previous[1:6]
         ]
         self.call_all("operator", "Revoke", node, revocations)

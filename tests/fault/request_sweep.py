@@ -83,6 +83,9 @@ class Placeholders:
     def now(self):
         return int(time.time() * 1000)
 
+    def revision(self):
+        return self.sweep.require("Locks/List", {"page_size": 1}).revision
+
     def pending(self, **fields):
         return self.sweep.require("Grants/Request", {**ACCESS, **fields}, "dev1").grant.id
 
@@ -93,7 +96,7 @@ class Placeholders:
         return self.active(max_uses=1000)
 
     def revoked(self):
-        return self.sweep.require("Grants/Revoke", {"grant_id": self.active(), "reason": "done"}).grant.id
+        return self.sweep.require("Grants/Revoke", {"grant_id": self.active(), "reason": "done", "wait": 0}).grant.id
 
     def break_glass(self):
         return self.pending(resource="web/emergency", break_glass=True)
@@ -141,7 +144,9 @@ class Sweep:
         roles = {"user:auditor": ["requester", "prober"], "user:dev2": ["operator"]}
         for member in roles:
             self.require("Cluster/SetRoles", {"binding": {"member": member, "roles": roles[member]}})
-        self.require("Locks/Lock", {"lock": {"kind": 1, "target": f"user:{LOCKED}", "reason": "stolen laptop"}})
+        self.require(
+            "Locks/Lock", {"lock": {"kind": 1, "target": f"user:{LOCKED}", "reason": "stolen laptop"}, "wait": 0}
+        )
         issuer = {"url": self.issuer.url, "client_id": self.issuer.client_id}
         self.require("Logins/PutIssuer", {"issuer": {**issuer, "name": "corp", "person": PERSON, "device": True}})
         self.require("Logins/PutIssuer", {"issuer": {**issuer, "name": "ci", "workloads": [WORKLOAD]}})
@@ -254,7 +259,8 @@ class Sweep:
     def undo(self, example, request):
         if example.undo:
             undo = example.undo(request)
-            self.send(undo, undo.request, undo.caller)
+            revision = {"revision": self.placeholders.revision()} if "revision" in undo.request else {}
+            self.send(undo, undo.request | revision, undo.caller)
 
     def send_variant(self, example, edits, caller, encoding):
         """Sends the valid request with the (path, value) pairs of `edits`. Returns the status and error message."""

@@ -49,7 +49,7 @@ def is_list(field):
 def list_paths(descriptor, message):
     """Yields the path of each field at any depth, except for the alternatives of a oneof that `message` lacks."""
     for field in descriptor.fields:
-        if field.containing_oneof is None or field.name in message:
+        if field.containing_oneof is None or field.name in message or field.name == "wait":
             yield (field,)
             if field.message_type:
                 inner = get_value(message, (field,)) or {}

@@ -49,7 +49,9 @@ class ClusterCrashes(unittest.TestCase):
         while node.process.poll() is None:
             try:
                 grant = requester.Request(request, timeout=5).grant
-                operator.Revoke(message("Grants", "Revoke")(grant_id=grant.id, reason="incident"), timeout=5)
+                operator.Revoke(
+                    message("Grants", "Revoke")(grant_id=grant.id, reason="incident", wait="COMMITTED"), timeout=5
+                )
                 self.acknowledged.append(grant.id)
             except grpc.RpcError:
                 time.sleep(0.01)

@@ -55,7 +55,7 @@ def encode_unusually(descriptor, message):
                 parts.append(encode_delimited(field.number, encode_unusually(field.message_type, element)))
             if not is_list(field):
                 parts.append(encode_delimited(field.number, b""))
-        else:
+        elif value is not None or not field.containing_oneof:
             replaced = [] if is_list(field) else "replaced" if field.cpp_type == field.CPPTYPE_STRING else 1
             for each in replaced, value or field.default_value:
                 parts.append(encode_protobuf(descriptor, {field.name: each}, is_padded=True))
@@ -188,12 +188,21 @@ def test_the_stream_of_a_point_accepts_unknown_fields_and_any_encoding(sweep, ki
 # --- Waiting ----------------------------------------------------------------------------------------------------------
 
 
+# These methods share the type of their request with a method that waits.
+NEVER_WAITING = """Grants/Cancel Grants/Complete Eligibilities/CloseCampaign Lifecycle/Dismiss Locks/Unlock
+    Logins/RemoveIssuer Scim/Enable Scim/RemoveClient""".split()
+
+
 def test_every_wait_level_arrives_by_name_and_by_number(sweep, clients):
     """`wait_ms` is valid only if the node has received a level other than COMMITTED."""
     examples = [example for example in WRITES if "wait" in get_type(example).fields_by_name]
     assert len(examples) >= 8
-    for example in (example for example in examples if example.method not in ("Grants/Cancel", "Grants/Complete")):
+    for example in examples:
         request = prepare_with_id(sweep, example) | {"wait_ms": 1}
+        if example.method in NEVER_WAITING:
+            assert "only a revocation can wait" in clients.call_nodejs(example.method, request).message
+            sweep.finish_example(example)
+            continue
         assert "wait_ms requires" in clients.call_nodejs(example.method, request | {"wait": "COMMITTED"}).message
         for call, levels in (clients.call_nodejs, ["ENFORCED", 2]), (clients.call_json, ["ENFORCED", 2, "2"]):
             for level in levels:

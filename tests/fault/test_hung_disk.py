@@ -224,7 +224,9 @@ class SlowEvaluation(unittest.TestCase):
         self.assertIn("lapse lifecycle show policy:db", done.stderr)
 
     def test_applying_a_policy_again_reports_a_hold_that_opens_later(self):
-        self.cluster.call("operator", "Policies", "Apply", policy=self.write_policy("group:dba", "web/*"))
+        self.cluster.call(
+            "operator", "Policies", "Apply", policy=self.write_policy("group:dba", "web/*"), wait="COMMITTED"
+        )
         self.check_hold_is_reported("unchanged")
 
     def test_changing_the_group_of_a_policy_reports_a_hold_that_opens_later(self):

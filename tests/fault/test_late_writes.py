@@ -71,8 +71,15 @@ def lock(cluster, resource, node=None):
     cluster.call("operator", "Locks", "Lock", node, lock=dict(kind="LOCK_RESOURCE", target=resource, reason="incident"))
 
 
+def read_revision(cluster):
+    return cluster.call("operator", "Locks", "List", page_size=1).revision
+
+
 def prepare_unlock(cluster, node, resource):
-    return Call(cluster, node, "Locks/Unlock", name=f"resource:{resource}", reason="reset")
+    lock(cluster, resource)
+    return Call(
+        cluster, node, "Locks/Unlock", name=f"resource:{resource}", reason="reset", revision=read_revision(cluster)
+    )
 
 
 def is_allowed(cluster, grant):
@@ -80,7 +87,7 @@ def is_allowed(cluster, grant):
 
 
 @pytest.mark.parametrize("edge_threads", [0, 1])
-def test_G5_an_unlock_in_the_socket_of_a_paused_node_lifts_no_later_lock(edge_threads):
+def test_G5_an_abandoned_unlock_in_the_socket_of_a_paused_node_is_discarded(edge_threads):
     callers = {
         "cancels": lambda call: call.start().send(CANCEL),
         "cancels-later": lambda call: call.start().send(PADDING + CANCEL),
@@ -89,13 +96,12 @@ def test_G5_an_unlock_in_the_socket_of_a_paused_node_lifts_no_later_lock(edge_th
         "waits": lambda call: call.start(),
     }
     with Cluster(settings={"limits-edge-threads": edge_threads}) as cluster:
-        node, other = cluster.followers()
+        node, _ = cluster.followers()
         grants = {name: cluster.request_active(resource=f"db/{name}") for name in callers}
         calls = {name: prepare_unlock(cluster, node, f"db/{name}") for name in callers}
         with paused(node):
             for name, act in callers.items():
                 act(calls[name])
-                lock(cluster, f"db/{name}", other)
         wait_for_outcomes(node, [calls[name] for name in callers if name != "disconnects"])
         lock(cluster, "db/other", node)
         assert [name for name in callers if is_allowed(cluster, grants[name])] == ["waits"]
@@ -177,6 +183,21 @@ def test_G5_a_delayed_unlock_of_the_command_lifts_no_later_lock():
         assert is_allowed(cluster, grant)
 
 
+def test_G5_an_unlock_without_a_revision_lifts_no_lock():
+    with Cluster(nodes=1) as cluster:
+        grant = cluster.request_active(resource="db/a")
+        lock(cluster, "db/a")
+        for service, method in ("Locks", "Unlock"), ("Scim", "Enable"):
+            with pytest.raises(grpc.RpcError) as refusal:
+                cluster.call("operator", service, method, name="resource:db/a", reason="reset")
+            assert refusal.value.code() == grpc.StatusCode.INVALID_ARGUMENT
+            assert "revision is missing" in refusal.value.details()
+        assert not is_allowed(cluster, grant)
+        assert "operator" in cluster.output("dev1", "unlock", "resource:db/a", "--reason", "reset", code=2)
+        cluster.unlock("resource:db/a")
+        assert is_allowed(cluster, grant)
+
+
 def test_only_unlocks_accept_a_revision():
     with Cluster(nodes=1) as cluster:
         for example in EXAMPLES:
@@ -198,7 +219,7 @@ def list_writes():
     for example in EXAMPLES:
         service, method = example.method.split("/")
         text = json.dumps([example.request, example.before and example.before.request])
-        is_static = "$" not in text.replace("$active", "").replace("$pending", "")
+        is_static = "$" not in text.replace("$active", "").replace("$pending", "").replace("$revision", "")
         if is_static and example.code == "OK" and "." not in service and service != "Authentication":
             if "request_id" in message(service, method).DESCRIPTOR.fields_by_name:
                 yield example
@@ -208,7 +229,9 @@ def test_only_writes_that_can_only_end_access_outlive_their_callers():
     with Cluster(nodes=1) as cluster:
         (node,), examples = cluster.nodes, list(list_writes())
 
-        def create_grant(value):
+        def fill_placeholder(value):
+            if value == "$revision":
+                return read_revision(cluster)
             if value == "$pending":
                 return cluster.grants(
                     "dev1", "Request", resource="web/b", actions=["read"], justification="x", duration_ms=10**6
@@ -225,7 +248,7 @@ def test_only_writes_that_can_only_end_access_outlive_their_callers():
                 node,
                 each.method,
                 each.caller,
-                **{key: create_grant(value) for key, value in each.request.items()},
+                **{key: fill_placeholder(value) for key, value in each.request.items()},
             )
             for each in examples
         ]

@@ -430,6 +430,7 @@ class DiskFull(unittest.TestCase):
             messages("governance").LockRequest(
                 request_id=f"full-{n}",
                 lock={"kind": messages("objects").LOCK_RESOURCE, "target": "disk/full", "reason": f"{n:0500}"},
+                wait="COMMITTED",
             ),
             timeout=5,
         )

@@ -217,6 +217,8 @@ static json_t *resolve_placeholder(const char *name)
 {
     if (strcmp(name, "$now") == 0 || strcmp(name, "$number") == 0)
         return json_integer(NOW_MS);
+    if (strcmp(name, "$revision") == 0)
+        return json_integer((json_int_t)store_revision(store));
     if (strcmp(name, "$point") == 0)
         return json_string("point");
     if (strcmp(name, "$id") == 0)

@@ -176,8 +176,17 @@ class RecordedCluster(Cluster):
         with self.channel("dev1", node) as user, self.channel("operator", node) as operator:
             resources = (f"db/table{next(self.numbers)}" for _ in range(n_grants))
             requests = [send(user, "Grants", "Request", resource=resource, **terms) for resource in resources]
-            revocations = {id: send(operator, "Grants", "Revoke", grant_id=id, reason="incident") for id in revoked}
-            lock = send(operator, "Locks", "Lock", lock=dict(kind="LOCK_SUBJECT", target=leaver, reason="incident"))
+            revocations = {
+                id: send(operator, "Grants", "Revoke", grant_id=id, reason="incident", wait="COMMITTED")
+                for id in revoked
+            }
+            lock = send(
+                operator,
+                "Locks",
+                "Lock",
+                lock=dict(kind="LOCK_SUBJECT", target=leaver, reason="incident"),
+                wait="COMMITTED",
+            )
             self.active += [response.grant.id for call in requests if (response := receive(call, "EVENT_ACTIVATED"))]
             for id, call in revocations.items():
                 receive(call, "EVENT_REVOKED", id)

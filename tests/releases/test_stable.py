@@ -9,6 +9,11 @@ pytestmark = pytest.mark.no_sanitizer
 
 RECORDED = stable.RECORDING.read_text().splitlines()
 REMOVED_BEFORE_1_0 = {"type StatusResponse: warnings repeated TYPE_STRING = 36"}
+# These fields have moved into a oneof of their own.
+REMOVED_BEFORE_1_0 |= {
+    f"type {name}Request: wait WaitLevel = {number}"
+    for name, number in (("BulkRevoke", 4), ("End", 4), ("Lock", 3), ("Offboard", 4))
+}
 
 
 @pytest.mark.parametrize("kind", [kind for kind in stable.KINDS if kind != "proxy-setting" or is_built("proxy")])

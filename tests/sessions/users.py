@@ -32,7 +32,9 @@ class User:
         self.set_roles("requester")
 
     def set_roles(self, *roles):
-        request = message("Cluster", "SetRoles")(binding={"member": f"user:{self.name}", "roles": roles})
+        request = message("Cluster", "SetRoles")(
+            binding={"member": f"user:{self.name}", "roles": roles}, wait="COMMITTED"
+        )
         self.site.call("operator", "SetRoles", request, "Cluster")
 
     def log_in(self):

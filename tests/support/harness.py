@@ -63,6 +63,7 @@ ROLES = {
     "proxy1": ["enforcer"],
     "auditor": ["auditor"],
 }
+REVOCATIONS = "Grants.Revoke Grants.BulkRevoke Locks.Lock Locks.Offboard Logins.LogOut Lifecycle.Confirm".split()
 
 
 def spiffe_id(user):
@@ -611,7 +612,10 @@ class Cluster:
 
     def call(self, user, service, method, node=None, timeout=WAIT_TIMEOUT_S, **fields):
         """Sends one call to one node. A mutating call is retried with the same request_id while its outcome is
-        unknown."""
+        unknown. A revocation returns at its commit, unless `fields` has `wait` or `wait_ms`. With `wait=None`, it has
+        the API's default."""
+        if f"{service}.{method}" in REVOCATIONS and "wait_ms" not in fields:
+            fields.setdefault("wait", "COMMITTED")
         request = message(service, method)(**fields)
         if "request_id" in request.DESCRIPTOR.fields_by_name and not request.request_id:
             request.request_id = str(uuid.uuid4())
@@ -629,6 +633,10 @@ class Cluster:
                     raise
                 self.renew(user, node or self.nodes[0])
                 time.sleep(0.02)
+
+    def unlock(self, name, node=None, reason="resolved"):
+        revision = self.call("operator", "Locks", "List", node, page_size=1).revision
+        return self.call("operator", "Locks", "Unlock", node, name=name, reason=reason, revision=revision)
 
     def exposures(self, point):
         """Returns the open exposures of one enforcement point."""

@@ -26,6 +26,7 @@ def offboard_many(cluster, numbers):
 
     for number in numbers:
         fields = dict(request_id=f"offboard-{number}", subject=former_user(number), reason="the contract has ended")
+        fields["wait"] = "COMMITTED"
         calls.append((fields, stub.Offboard.future(message("Locks", "Offboard")(**fields), timeout=WAIT_TIMEOUT_S)))
         if len(calls) == IN_FLIGHT:
             finish()

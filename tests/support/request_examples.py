@@ -27,6 +27,10 @@ def remove(method, name):
     return Example(method, {"name": name, "reason": REASON})
 
 
+def lift(method, name):
+    return Example(method, {"name": name, "reason": REASON, "revision": "$revision"})
+
+
 def put_and_remove(put, removal, field, value):
     created = Example(put, {field: value}, undo=lambda sent: remove(removal, sent[field]["name"]))
     return created, remove(removal, value["name"])._replace(before=created)
@@ -38,7 +42,7 @@ def remove_roles(member):
 
 def remove_lock(sent):
     kind = ["subject", "resource", "point", "login"][sent["lock"]["kind"] - 1]
-    return remove("Locks/Unlock", f"{kind}:{sent['lock']['target']}")
+    return lift("Locks/Unlock", f"{kind}:{sent['lock']['target']}")
 
 
 def change(kind, name, undo, **value):
@@ -73,8 +77,9 @@ ELIGIBILITY = {
 CAMPAIGN = {"name": "swept", "members": ["user:dev3"], "due_ms": -HOUR_MS, "reason": "review"}
 ACCESS = {"resource": "web/a", "actions": ["read"], "justification": "deploy", "duration_ms": HOUR_MS}
 QUERY = {"subject": "user:dev1", "resource": "web/a", "action": "read"}
-REVOCATION = {"grant_id": "$active", "reason": "done"}
-BULK_REVOCATION = {"filter": {"subject": "user:dev1", "resource": "web/a"}, "reason": "done"}
+COMMITTED = {"wait": 0}  # Other examples leave enforcement points behind that no longer respond.
+REVOCATION = {"grant_id": "$active", "reason": "done", **COMMITTED}
+BULK_REVOCATION = {"filter": {"subject": "user:dev1", "resource": "web/a"}, "reason": "done", **COMMITTED}
 REGISTRATION = {
     "id": "$name",
     "instance": "$id",
@@ -84,7 +89,9 @@ REGISTRATION = {
     "level": 1000,
 }
 SECOND_STREAM = {"instance": "$instance", "position": "$position", "domains": "example.org"}
-LOCK = Example("Locks/Lock", {"lock": {"kind": 1, "target": "user:dev3", "reason": "lost"}}, undo=remove_lock)
+LOCK = Example(
+    "Locks/Lock", {"lock": {"kind": 1, "target": "user:dev3", "reason": "lost"}, **COMMITTED}, undo=remove_lock
+)
 ACCOUNT = Example(
     "Logins/AddAccount",
     {"account": {"issuer": "corp", "id": "id4", "person": "user:dev4"}},
@@ -159,14 +166,14 @@ EXAMPLES = [
     ),
     # Identity
     LOCK,
-    remove("Locks/Unlock", "subject:user:dev3")._replace(before=LOCK),
-    Example("Locks/Offboard", {"subject": "user:dev6", "reason": "left"}),
+    lift("Locks/Unlock", "subject:user:dev3")._replace(before=LOCK),
+    Example("Locks/Offboard", {"subject": "user:dev6", "reason": "left", **COMMITTED}),
     *put_and_remove("Logins/PutIssuer", "Logins/RemoveIssuer", "issuer", {**ISSUER, "workloads": [WORKLOAD]}),
     Example("Logins/TryIssuer", {"issuer": {**ISSUER, "person": PERSON}}),
     ACCOUNT,
     remove("Logins/RemoveAccount", "corp id4")._replace(before=ACCOUNT),
     remove("Logins/FreeName", "user:dev4")._replace(before=ACCOUNT),
-    Example("Logins/LogOut", {"subject": "spiffe://example.org/ci/job", "reason": "done"}, before=LOG_IN),
+    Example("Logins/LogOut", {"subject": "spiffe://example.org/ci/job", "reason": "done", **COMMITTED}, before=LOG_IN),
     LOG_IN,
     Example("Authentication/LogIn", {"issuer": "corp", "request": "$csr", "device_code": "$device_code"}),
     Example("Authentication/Renew", "$renewal"),
@@ -176,7 +183,7 @@ EXAMPLES = [
     *put_and_remove(
         "Scim/PutClient", "Scim/RemoveClient", "scim_client", {"name": "hr", "issuer": "corp", "token_sha256": "$hash"}
     ),
-    remove("Scim/Enable", "corp id4")._replace(code="NOT_FOUND"),
+    lift("Scim/Enable", "corp id4")._replace(code="NOT_FOUND"),
     Example("Lifecycle/SetSettings", {"settings": {"movers_max": 5}}),
     Example("Lifecycle/Confirm", {"name": "movers", "reason": "intended", "people": 1}, code="NOT_FOUND"),
     remove("Lifecycle/Dismiss", "movers")._replace(code="NOT_FOUND"),

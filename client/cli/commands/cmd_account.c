@@ -83,12 +83,13 @@ static int cmd_account_add(struct cli *cli)
 static int cmd_account_remove(struct cli *cli)
 {
     char name[ACCOUNT_SIZE];
-    const struct lapse_remove_args args = {
+    struct lapse_remove_args args = {
         .request_id = cli_text(cli, "request-id"), .name = name, .reason = cli_text(cli, "reason")};
     struct lapse_change done;
     struct lapse_error error;
     (void)snprintf(name, sizeof name, "%s %s", issuer_of(cli->operands[0]), cli->operands[1]);
-    if (!lapse_is_ok(lapse_remove_account(cli->client, &args, cli->timeout_ms, &done, &error)))
+    if (!lapse_is_ok(side_effects_choose_wait(cli, &args.wait, &error)) ||
+        !lapse_is_ok(lapse_remove_account(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
     return side_effects_report(cli, NULL, name, "is removed", &done);
 }
@@ -101,6 +102,7 @@ struct moving {
     json_t *ids; /* Maps old IDs to new IDs; NULL if the IDs stay the same. */
     uint32_t moved, left;
     struct side_effects effects;
+    enum lapse_wait wait;
 };
 
 /* Reads a line OLD-ID,NEW-ID for each account. */
@@ -132,7 +134,8 @@ static lapse_result move_account(void *arg, const void *item, int64_t now_ms, st
 {
     struct moving *moving = arg;
     const struct lapse_account *account = item;
-    const struct lapse_remove_args old = {.name = account->name, .reason = "moved to another issuer"};
+    const struct lapse_remove_args old = {
+        .name = account->name, .reason = "moved to another issuer", .wait = moving->wait};
     struct lapse_change done;
     const char *id = moving->ids == NULL ? account->id : json_string_value(json_object_get(moving->ids, account->id));
     (void)now_ms;
@@ -165,6 +168,8 @@ static int cmd_account_move(struct cli *cli)
     struct lapse_error error;
     const char *path = cli_text(cli, "ids");
     lapse_result result = path == NULL ? lapse_ok() : read_ids(path, &moving.ids, &error);
+    if (lapse_is_ok(result))
+        result = side_effects_choose_wait(cli, &moving.wait, &error);
     if (lapse_is_ok(result))
         result = cli_list_each(cli, &cli_accounts, &args, move_account, &moving, &error);
     json_decref(moving.ids);

@@ -77,6 +77,7 @@ static int cmd_issuer_apply(struct cli *cli)
 struct issuer_removal {
     struct cli *cli;
     struct side_effects effects;
+    enum lapse_wait wait;
 };
 
 static lapse_result remove_account(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -84,7 +85,8 @@ static lapse_result remove_account(void *arg, const void *item, int64_t now_ms, 
     struct issuer_removal *removal = arg;
     struct cli *cli = removal->cli;
     const struct lapse_account *account = item;
-    const struct lapse_remove_args args = {.name = account->name, .reason = "its issuer was removed"};
+    const struct lapse_remove_args args = {
+        .name = account->name, .reason = "its issuer was removed", .wait = removal->wait};
     struct lapse_change done;
     (void)now_ms;
     lapse_result result = lapse_remove_account(cli->client, &args, cli->timeout_ms, &done, error);
@@ -96,7 +98,7 @@ static lapse_result remove_account(void *arg, const void *item, int64_t now_ms, 
 /* Runs `lapse issuer remove` and `lapse issuer release-name`. */
 static int cmd_issuer_remove(struct cli *cli)
 {
-    const struct lapse_remove_args args = {
+    struct lapse_remove_args args = {
         .request_id = cli_text(cli, "request-id"), .name = cli->operands[0], .reason = cli_text(cli, "reason")};
     char prefix[LIMIT_POLICY + 2]; /* Prefix of the names of this issuer's accounts. */
     const struct lapse_list_objects_args accounts = {
@@ -106,6 +108,9 @@ static int cmd_issuer_remove(struct cli *cli)
     struct issuer_removal removal = {cli};
     const bool frees = cli->command == &command_issuer_release_name;
     (void)snprintf(prefix, sizeof prefix, "%.*s ", LIMIT_POLICY, cli->operands[0]);
+    if (!lapse_is_ok(side_effects_choose_wait(cli, &removal.wait, &error)))
+        return cli_fail(&error);
+    args.wait = removal.wait;
     lapse_result result = frees || !cli_given(cli, "accounts")
                               ? lapse_ok()
                               : cli_list_each(cli, &cli_accounts, &accounts, remove_account, &removal, &error);

@@ -45,7 +45,9 @@ static lapse_result send_policy(struct cli *cli, const struct policy *policy, st
 {
     struct lapse_apply_policy_args args = {.request_id = cli_text(cli, "request-id"),
                                            .expected_version = (uint64_t)cli_number(cli, "expect-version")};
-    lapse_result result = policy_to_message(policy, &args.policy, error);
+    lapse_result result = side_effects_choose_wait(cli, &args.wait, error);
+    if (lapse_is_ok(result))
+        result = policy_to_message(policy, &args.policy, error);
     if (!lapse_is_ok(result))
         return result;
     result = lapse_apply_policy(cli->client, &args, cli->timeout_ms, change, error);
@@ -326,6 +328,8 @@ static int cmd_policy_remove(struct cli *cli)
     if (lapse_is_ok(result))
         result =
             policy_change_find_losses(cli, &(struct policy_change){slice_str(args.name), NULL}, 1, &losses, &error);
+    if (lapse_is_ok(result))
+        result = side_effects_choose_wait(cli, &args.wait, &error);
     if (lapse_is_ok(result))
         result = lapse_remove_policy(cli->client, &args, cli->timeout_ms, &change, &error);
     if (lapse_is_ok(result)) {

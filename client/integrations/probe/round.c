@@ -161,7 +161,8 @@ static lapse_result revoke_access(struct round *round, struct lapse_error *error
 
 static void return_access(struct round *round)
 {
-    const struct lapse_end_args args = {.grant_id = round->grant, .reason = "lapse probe was interrupted"};
+    const struct lapse_end_args args = {
+        .grant_id = round->grant, .reason = "lapse probe was interrupted", .wait = LAPSE_WAIT_COMMITTED};
     struct lapse_mutation done;
     struct lapse_error error;
     if (round->grant[0] == '\0')

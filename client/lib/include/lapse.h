@@ -5,7 +5,7 @@
  *
  *   struct lapse_client_options options = {.endpoints = "127.0.0.1:7400,127.0.0.1:7410",
  *                                          .certificate = "dev1.pem", .key = "dev1.key", .ca_file = "ca.pem"};
- *   struct lapse_end_args args = {.grant_id = id, .reason = "laptop lost", .wait = LAPSE_WAIT_ENFORCED};
+ *   struct lapse_end_args args = {.grant_id = id, .reason = "laptop lost"};
  *   struct lapse_client *client;
  *   struct lapse_mutation revoked;
  *   struct lapse_error error;
@@ -191,8 +191,8 @@ lapse_result lapse_complete(struct lapse_client *client, const struct lapse_end_
 /* Revokes an APPROVED or ACTIVE grant and the grants derived from it. The caller must be an operator, or the grant's
  * requester, approver or responsible person.
  *
- * By default the call returns when the revocation is committed, which can be before enforcement points deny access. Set
- * `args->wait` to wait for them. The grant remains revoked after these errors:
+ * By default the call succeeds only when the enforcement points deny the access and have terminated its sessions. With
+ * LAPSE_WAIT_COMMITTED in `args->wait`, it returns at the commit instead. The grant remains revoked after these errors:
  *
  *   DEADLINE_EXCEEDED, LAPSE_OUTCOME_PENDING   The named enforcement points have not confirmed in time.
  *   ABORTED, LAPSE_OUTCOME_FAILED              The named points could not verify that a session was terminated.

@@ -245,7 +245,7 @@ class Barrier(unittest.TestCase):
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "wait has the unknown value 3"):
             cluster.grants("operator", "Revoke", grant_id=grant.id, wait=3)
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "wait_ms"):
-            cluster.grants("operator", "Revoke", grant_id=grant.id, wait_ms=5)
+            cluster.grants("operator", "Revoke", grant_id=grant.id, wait="COMMITTED", wait_ms=5)
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "exactly one of"):
             self.barrier_of()
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "exactly one of"):

@@ -69,6 +69,8 @@ class Calls(unittest.TestCase):
             return error.code(), error.details()
 
     def call(self, service, method, user="operator", node=None, **fields):
+        if method == "Unlock":
+            fields["revision"] = self.cluster.call("operator", "Locks", "List", page_size=1).revision
         return self.cluster.call(user, service, method, node, **fields)
 
     def rule(self, **fields):

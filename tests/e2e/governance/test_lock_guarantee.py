@@ -29,7 +29,7 @@ class LockGuarantee(WithProbes):
 
     def unlock(self, kind, target, node=None):
         name = {SUBJECT: "subject:", RESOURCE: "resource:"}[kind] + target
-        self.cluster.call("operator", "Locks", "Unlock", node, name=name, reason="found again")
+        self.cluster.unlock(name, node)
 
     def lock_by_command(self, kind, target):
         done = cli(

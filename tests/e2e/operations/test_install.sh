@@ -83,8 +83,9 @@ as proxy1 "$work/watch" 'db/prod/*' 0 >"$work/out"
 grep -q "$grant is ACTIVE" "$work/out"
 as proxy1 "$work/guard" 'db/prod/*' spiffe://dev.lapse/user/dev1 db/prod/orders read >"$work/out"
 grep -q "permitted by $grant" "$work/out"
-as operator "$work/revoke" "$grant" "laptop lost" >"$work/out"
-grep -q "$grant is REVOKED" "$work/out"
+# That guard has only checked the access, so a revocation cannot verify that it has ended.
+as operator "$work/revoke" "$grant" "laptop lost" >"$work/out" 2>&1 && { echo "the revocation did not wait"; exit 1; }
+grep -q "NOT ENDED" "$work/out"
 as operator "$work/revoke" "$grant" again >"$work/out" 2>&1 && { echo "a grant was revoked twice"; exit 1; }
 grep -q FAILED_PRECONDITION "$work/out"
 as proxy1 "$work/guard" 'db/prod/*' spiffe://dev.lapse/user/dev1 db/prod/orders read >"$work/out" && { echo "permitted after its end"; exit 1; }
@@ -100,4 +101,8 @@ get: 1 use, extended
 complete: COMPLETED, terminal
 list: 4 grants
 END
+grant=$(as dev1 "$lapse" request --resource web/reports --action read --duration 1h --reason "order 4711 hangs" --output id)
+as oncall "$lapse" approve "$grant" >"$work/out"
+as operator "$work/revoke" "$grant" "laptop lost" >"$work/out"
+grep -q "$grant is REVOKED" "$work/out"
 echo "installed tree works"

@@ -91,10 +91,10 @@ static void seed_cluster(void)
 static void seed_enforcement(void)
 {
     SEED(EndRequest, "revoke-wait", .request_id = "r-7", .grant_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", .reason = "over",
-         .wait = lapse_v1_WaitLevel_ENFORCED, .wait_ms = 2000);
+         .which_optional_wait = 4, .wait = lapse_v1_WaitLevel_ENFORCED, .wait_ms = 2000);
     SEED(BulkRevokeRequest, "revoke-matching", .request_id = "r-8", .has_filter = true,
          .filter = {.ticket = "T-1", .states_count = 1, .states = {lapse_v1_GrantState_ACTIVE}}, .reason = "closed",
-         .wait = lapse_v1_WaitLevel_RECEIVED);
+         .which_optional_wait = 4, .wait = lapse_v1_WaitLevel_RECEIVED);
     SEED(BulkRevokeResponse, "revoke-matching-answer", .epoch = 1, .revision = 300, .has_barrier = true,
          .barrier = {.id = 300,
                      .revision = 310,

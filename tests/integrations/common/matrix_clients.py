@@ -290,7 +290,7 @@ class WebConsole(Subscriber):
 
     def revoke(self, fault, grant):
         with self.machine.place.entered():
-            self.console.call("Grants/Revoke", grant_id=grant, reason="test")
+            self.console.call("Grants/Revoke", grant_id=grant, reason="test", wait="COMMITTED")
             assert self.console.call("Grants/Get", grant_id=grant)["grant"]["state"] == "REVOKED"
 
 

@@ -102,12 +102,14 @@ func (h *history) send(ctx context.Context, node *grpc.ClientConn, in input, wai
 	case opUse:
 		return grants.Use(ctx, &v1.UseRequest{RequestId: id, GrantId: grantID})
 	case opRevoke:
-		return grants.Revoke(ctx, &v1.EndRequest{RequestId: id, GrantId: grantID, Reason: "test", Wait: wait})
+		return grants.Revoke(ctx, &v1.EndRequest{RequestId: id, GrantId: grantID, Reason: "test",
+			OptionalWait: &v1.EndRequest_Wait{Wait: wait}})
 	case opBulkRevoke:
-		return grants.BulkRevoke(ctx, &v1.BulkRevokeRequest{RequestId: id, Filter: filter, Reason: "test", Wait: wait})
+		return grants.BulkRevoke(ctx, &v1.BulkRevokeRequest{RequestId: id, Filter: filter, Reason: "test",
+			OptionalWait: &v1.BulkRevokeRequest_Wait{Wait: wait}})
 	case opLock:
 		lock := &v1.Lock{Kind: in.lock, Target: target, Reason: "test"}
-		return locks.Lock(ctx, &v1.LockRequest{RequestId: id, Lock: lock, Wait: wait})
+		return locks.Lock(ctx, &v1.LockRequest{RequestId: id, Lock: lock, OptionalWait: &v1.LockRequest_Wait{Wait: wait}})
 	case opUnlock:
 		return locks.Unlock(ctx, &v1.RemoveRequest{RequestId: id, Name: lockName, Reason: "test", Revision: in.seen})
 	case opGet:

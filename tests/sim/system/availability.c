@@ -125,7 +125,8 @@ void availability_revoke_once(void)
     struct lapse_client *client = requesters[sim_below(REQUESTERS)];
     const struct lapse_request_args args = {
         .subject = LOAD_SUBJECT_PREFIX "load", .justification = "a build", .duration_ms = HOUR_MS};
-    const struct lapse_end_args revocation = {.grant_id = id, .reason = "the build has finished"};
+    const struct lapse_end_args revocation = {
+        .grant_id = id, .reason = "the build has finished", .wait = LAPSE_WAIT_COMMITTED};
     if (!request_grant(client, args, id)) {
         oracle_report(AVAILABLE, "a request has failed");
     } else if (!lapse_is_ok(lapse_revoke(client, &revocation, 10000, &result, &error))) {
@@ -175,7 +176,8 @@ static void revoke_steadily(void *client)
          due_us = max_i64(due_us + REVOCATION_INTERVAL_US, sim_now_us())) {
         char id[GRANT_ID_TEXT_SIZE];
         struct lapse_mutation result;
-        const struct lapse_end_args revocation = {.grant_id = id, .reason = "the build has finished"};
+        const struct lapse_end_args revocation = {
+            .grant_id = id, .reason = "the build has finished", .wait = LAPSE_WAIT_COMMITTED};
         thread_sleep(due_us - sim_now_us());
         if (request_grant(client, args, id) && sim_chance(95) &&
             lapse_is_ok(lapse_revoke(client, &revocation, 10000, &result, NULL))) {

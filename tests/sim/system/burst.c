@@ -191,7 +191,8 @@ static void revoke_at_point(void *point)
     for (struct lapse_mutation granted, revoked;; thread_sleep(POLL_INTERVAL_US)) {
         if (!lapse_is_ok(lapse_request(client, &request, 5000, &granted, NULL)))
             continue;
-        const struct lapse_end_args revocation = {.grant_id = granted.grant.id, .reason = "the build has finished"};
+        const struct lapse_end_args revocation = {
+            .grant_id = granted.grant.id, .reason = "the build has finished", .wait = LAPSE_WAIT_COMMITTED};
         if (lapse_is_ok(lapse_revoke(client, &revocation, 5000, &revoked, NULL))) {
             oracle_count(COUNT_LOAD);
             lapse_mutation_free(&revoked);

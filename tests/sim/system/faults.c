@@ -398,7 +398,8 @@ static void lock_point(struct enforcement_point *point)
     char name[2 * NAME_SIZE];
     (void)snprintf(name, sizeof name, "point:%s", point->id);
     const struct lapse_lock_args args = {
-        .lock = {.kind = LAPSE_LOCK_POINT, .target = strchr(name, ':') + 1, .reason = "suspect"}};
+        .lock = {.kind = LAPSE_LOCK_POINT, .target = strchr(name, ':') + 1, .reason = "suspect"},
+        .wait = LAPSE_WAIT_COMMITTED};
     struct lapse_change change;
     struct random_id instance = {{0}};
     if (point->is_locked)

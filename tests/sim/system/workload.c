@@ -46,7 +46,8 @@ static lapse_result apply_policy(struct lapse_client *operator, const char * nam
         rule.n_resources = 1;
     }
     const struct lapse_apply_policy_args args = {
-        .policy = {.name = name, .revoke_disallowed = true, .rules = &rule, .n_rules = 1}};
+        .policy = {.name = name, .revoke_disallowed = true, .rules = &rule, .n_rules = 1},
+        .wait = LAPSE_WAIT_COMMITTED};
     struct lapse_change change;
     return lapse_apply_policy(operator, & args, 60000, &change, error);
 }

@@ -1,7 +1,7 @@
 // The AI agents page: tasks and workloads that the user is responsible for, each with a Stop button. Operators and auditors see all tasks.
 
 import { html, useState } from './preact.js';
-import { change } from './api.js';
+import { endAccess } from './api.js';
 import { useQuery, useGrants } from './data.js';
 import { useValue } from './observable.js';
 import { Receipts } from './receipts.js';
@@ -91,7 +91,7 @@ function Task({ task, me, isOpen }) {
   const [isStopped, setStopped] = useState(false),
     [shows, setShows] = useState(isOpen);
   const { run, busy, error } = useAction(async () => {
-    await change('Grants/Revoke', { grant_id: task.id, reason: REASON });
+    await endAccess('Grants/Revoke', { grant_id: task.id, reason: REASON });
     setStopped(true);
   });
   const isRunning = isActive(task) && !isStopped;
@@ -146,7 +146,7 @@ function TaskRequests({ id }) {
 function Workload({ grant }) {
   const isPending = grant.state === 'PENDING';
   const { run, busy, error } = useAction(async () => {
-    await change(isPending ? 'Grants/Cancel' : 'Grants/Revoke', { grant_id: grant.id, reason: REASON });
+    await endAccess(isPending ? 'Grants/Cancel' : 'Grants/Revoke', { grant_id: grant.id, reason: REASON });
     // Open the Revoke page, which shows the enforcement points that have confirmed.
     if (!isPending) go('revoke', grant.id);
   });

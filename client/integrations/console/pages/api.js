@@ -138,6 +138,12 @@ export async function call(method, message = {}, { signal } = {}) {
 const undecided = new Map(); // Maps each write with an unknown outcome to its request ID.
 
 /**
+ * Calls a method that ends access, and returns at its commit. The page must then show the progress of the barrier, because
+ * the enforcement points may still allow the access.
+ */
+export const endAccess = (method, message) => change(method, { ...message, wait: 'COMMITTED' });
+
+/**
  * Calls a method that writes. The write is applied at most once, even if the user retries it after an unknown outcome.
  * `conditions` has further fields of the request, which may differ in such a retry.
  */

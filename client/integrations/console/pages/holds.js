@@ -1,7 +1,7 @@
 // Holds: changes that would affect too many users. An operator reviews the affected users, and confirms or dismisses each hold.
 
 import { html, useState } from './preact.js';
-import { change } from './api.js';
+import { change, endAccess } from './api.js';
 import { useQuery } from './data.js';
 import { go, link } from './route.js';
 import { hasRole } from './session.js';
@@ -40,7 +40,7 @@ function Hold({ hold }) {
   );
   const [first, more] = useFirst(response?.people ?? [], 'name');
   const confirm = useAction(async () => {
-    const { barrier } = await change('Lifecycle/Confirm', { name: hold.name, people: hold.people, reason });
+    const { barrier } = await endAccess('Lifecycle/Confirm', { name: hold.name, people: hold.people, reason });
     if (barrier) go('revoke', 'progress', String(barrier.id));
     else notify('Confirmed');
   });

@@ -1,7 +1,7 @@
 // Locks and offboarding.
 
 import { html, useState } from './preact.js';
-import { call, change } from './api.js';
+import { call, change, endAccess } from './api.js';
 import { useQuery } from './data.js';
 import { Preview, useTarget } from './preview.js';
 import { go } from './route.js';
@@ -51,7 +51,9 @@ export function Lock() {
   const { label, example, effect, of } = KINDS[kind];
   const { run, busy, error } = useAction(async () => {
     await named.confirm();
-    const { barrier } = await change('Locks/Lock', { lock: { kind, target: target.trim(), reason, until_ms: -forMs } });
+    const { barrier } = await endAccess('Locks/Lock', {
+      lock: { kind, target: target.trim(), reason, until_ms: -forMs },
+    });
     if (barrier) go('revoke', 'progress', String(barrier.id));
     else notify('Locked');
   });
@@ -135,7 +137,7 @@ export function Offboard() {
     { found } = named;
   const { run, busy, error } = useAction(async () => {
     await named.confirm();
-    const { barrier } = await change('Locks/Offboard', { subject: subject.trim(), reason });
+    const { barrier } = await endAccess('Locks/Offboard', { subject: subject.trim(), reason });
     go('revoke', 'progress', String(barrier.id));
   });
   return html`

@@ -2,7 +2,7 @@
 // confirmation of each enforcement point.
 
 import { html, useMemo, useState } from './preact.js';
-import { change } from './api.js';
+import { endAccess } from './api.js';
 import { useQuery, useGrant, useGrants } from './data.js';
 import { ExposureList, useExposures } from './exposures.js';
 import { Holds } from './holds.js';
@@ -203,7 +203,7 @@ function OpenExposures({ grant }) {
 function Confirm({ grant, extendedBy }) {
   const sessions = useSessions(grant, extendedBy);
   const [reason, setReason] = useState('');
-  const { run, busy, error } = useAction(() => change('Grants/Revoke', { grant_id: grant.id, reason }));
+  const { run, busy, error } = useAction(() => endAccess('Grants/Revoke', { grant_id: grant.id, reason }));
   return html`
     ${sessions && html`<${Sessions} sessions=${sessions} />`}
     <form onSubmit=${run}>

@@ -137,7 +137,7 @@ class Outages(Pages):
           fetch = (path, options) =>
             path.endsWith('Locks/Unlock') && losses-- > 0 ? Promise.reject(new TypeError('cut')) : ask(path, options);
           import(new URL('api.js', document.querySelector('script[type=module]').src))
-            .then(api => api.change('Locks/Unlock', { name, reason: 'reset' }))
+            .then(api => api.change('Locks/Unlock', { name, reason: 'reset' }, { revision: 1 }))
             .catch(error => done([error.code, error.message]))"""
 
         def get_refusal_code(losses):

@@ -152,6 +152,7 @@ static void respond_to_revocation(struct grpc_call *call, const lapse_v1_EndRequ
     struct grant grant;
     pthread_mutex_lock(&node->cluster->lock);
     bool fresh = write_once(node->cluster, request->request_id);
+    node->cluster->last_wait = request->which_optional_wait != 0 ? (int)request->wait : -1;
     struct response_position position = point_now(node->cluster);
     pthread_mutex_unlock(&node->cluster->lock);
     if (atomic_load(&node->mode) == FAKE_HANGS_UP) {

@@ -63,6 +63,7 @@ struct fake_cluster {
     char request_ids[FAKE_REQUESTS_MAX][65]; /* IDs of the completed writes, without duplicates. */
     uint32_t n_requests;
     uint32_t attempts; /* Number of writes received, including retries. */
+    int last_wait;     /* The `wait` of the last answered revocation, or -1 if it had none. */
     uint32_t snapshot_grants;
     char advertised[2][32]; /* The endpoints of members 1 and 2. Set them before the first call; "": no membership. */
     struct fake_failure failure; /* Set it before the mode FAKE_FAILS. */

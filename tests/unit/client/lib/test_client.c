@@ -79,6 +79,28 @@ Test(client, a_call_returns_the_response_of_the_node)
     fake_cluster_free(cluster);
 }
 
+/* An older node returns at the commit if the field is absent, and a newer node waits. */
+Test(client, a_revocation_always_sends_its_wait_level_which_is_enforced_by_default)
+{
+    static const int sent[] = {[LAPSE_WAIT_DEFAULT] = lapse_v1_WaitLevel_ENFORCED,
+                               [LAPSE_WAIT_RECEIVED] = lapse_v1_WaitLevel_RECEIVED,
+                               [LAPSE_WAIT_ENFORCED] = lapse_v1_WaitLevel_ENFORCED,
+                               [LAPSE_WAIT_COMMITTED] = lapse_v1_WaitLevel_COMMITTED};
+    struct fake_cluster *cluster = fake_cluster_new();
+    fake_node_start(cluster, 0);
+    struct lapse_client *client = connect_to(cluster, fake_endpoints(cluster));
+    struct lapse_end_args args = revoke_args;
+    for (size_t i = 0; i < ARRAY_LEN(sent); i++) {
+        struct lapse_mutation done;
+        args.wait = (enum lapse_wait)i;
+        expect(lapse_is_ok(lapse_revoke(client, &args, LONG_MS, &done, NULL)));
+        expect_eq(cluster->last_wait, sent[i], "constant %zu", i);
+        lapse_mutation_free(&done);
+    }
+    lapse_client_free(client);
+    fake_cluster_free(cluster);
+}
+
 Test(client, clients_that_share_a_thread_start_and_stop_independently)
 {
     struct fake_cluster *cluster = fake_cluster_new();

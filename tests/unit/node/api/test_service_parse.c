@@ -6,6 +6,7 @@
 #include "tests/unit/unit.h"
 
 #define ENFORCED lapse_v1_WaitLevel_ENFORCED
+#define OMITTED (-2)
 
 Test(service_parse, a_wait_ends_a_little_before_the_calls_deadline)
 {
@@ -36,7 +37,9 @@ static const char *const some_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z";
 static lapse_result parse_request(int wait, uint32_t wait_ms, struct core_call *copy)
 {
     struct core_call *call = core_call_new(CORE_WRITE, "user:ops", 1000);
-    lapse_v1_EndRequest message = {.wait = (lapse_v1_WaitLevel)wait, .wait_ms = wait_ms};
+    lapse_v1_EndRequest message = {.which_optional_wait = wait == OMITTED ? 0 : lapse_v1_EndRequest_wait_tag,
+                                   .wait = (lapse_v1_WaitLevel)(wait == OMITTED ? 0 : wait),
+                                   .wait_ms = wait_ms};
     struct lapse_error error = {0};
     strcpy(message.grant_id, some_id);
     lapse_result result = parse_revoke(call, &message, &error);
@@ -58,6 +61,15 @@ Test(service_parse, the_wait_level_is_validated)
     expect_eq(parse_request(3, 0, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse_request(-1, 0, &call).code, LAPSE_INVALID_ARGUMENT);
     expect_eq(parse_request(0, 5, &call).code, LAPSE_INVALID_ARGUMENT);
+}
+
+Test(service_parse, a_request_without_a_wait_level_waits_for_enforcement)
+{
+    struct core_call call;
+    for (uint32_t wait_ms = 0; wait_ms <= 5; wait_ms += 5) {
+        expect_eq(parse_request(OMITTED, wait_ms, &call).code, LAPSE_OK);
+        expect_eq(call.state.wait.level, ENFORCED);
+    }
 }
 
 Test(service_parse, a_bulk_revocation_carries_its_filter)

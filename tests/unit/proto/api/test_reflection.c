@@ -117,7 +117,7 @@ Test(reflection, a_file_comes_with_what_it_imports)
     send_request(3, "lapse/v1/grant.proto");
     expect_files(2, "lapse/v1/grant.proto");
     send_request(4, "lapse.v1.Cluster.Status");
-    expect_files(4, "lapse/v1/cluster.proto");
+    expect_files(5, "lapse/v1/cluster.proto");
 }
 
 Test(reflection, a_response_repeats_its_request)

@@ -3,6 +3,7 @@
  * - At each revocation, the grant is neither allowed nor exempt.
  * - When nothing is due, each live grant is allowed, exempt, in an open hold, or was in a dismissed hold.
  * - When nothing is due, no hold lists a user whose grants are all allowed.
+ * - The search for a change's side effects finds a hold, or the barrier of each grant that the change has disallowed.
  *
  * The store is often replaced by a restore of its snapshot, also while it has pending work. Its twin is never
  * restored. */
@@ -10,6 +11,7 @@
 #include <stdlib.h>
 
 #include "store/lookup/hold_lookup.h"
+#include "store/side_effects.h"
 #include "tests/unit/store/movers_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -25,7 +27,7 @@ struct world {
     struct fixture_random random;
     bool forgets; /* Deliberate fault: the store discards its pending work. */
     const char *fault;
-    uint32_t revoked, holds;
+    uint32_t revoked, holds, awaited;
 
     uint32_t groups[PEOPLE];
     bool eligible[PEOPLE], eng_is_eligible, all_request, eng_requests, mistyped;
@@ -33,6 +35,8 @@ struct world {
         uint32_t requester, subject;
         enum rule rule;
         bool live, dismissed;
+        bool was_allowed; /* The grant was live and allowed before the current step. */
+        uint64_t barrier; /* The barrier of its revocation, until a search has found it. */
     } grants[STEPS + 1];
     uint32_t n_grants;
 };
@@ -67,6 +71,7 @@ static void check_event(void *arg, const struct store_event *event)
         if (is_allowed(world, &world->grants[i]) || event->barrier_id == 0)
             world->fault = "a grant was revoked although it is allowed, or without a barrier";
         world->grants[i].live = false;
+        world->grants[i].barrier = event->barrier_id;
         world->revoked++;
     }
 }
@@ -78,6 +83,39 @@ static bool apply_to_both(struct world *world, struct command command)
     (void)fixture_apply(world->twin, command, T0);
     expect(world->forgets || fixture_same_digest(world->store, world->twin));
     return outcome.error.code == LAPSE_OK;
+}
+
+/* Applies an operator's change, and usually searches for its side effects. The enforcement point confirms nothing. */
+static bool apply_change(struct world *world, struct command command)
+{
+    struct store_outcome outcome;
+    store_apply(world->store, &command, T0, check_event, world, &outcome);
+    (void)fixture_apply(world->twin, command, T0);
+    if (outcome.error.code != LAPSE_OK || world->forgets || fixture_pick(&world->random, 3) == 0)
+        return outcome.error.code == LAPSE_OK;
+    struct side_effect_search search = {outcome.revision, outcome.time_ms, outcome.repeated};
+    enum side_effect found;
+    while ((found = store_next_side_effect(world->store, &command, &search)) != SIDE_EFFECT_DONE) {
+        expect(found != SIDE_EFFECT_UNKNOWN);
+        if (found == SIDE_EFFECT_HELD) {
+            expect_not_null(store_object(world->store, OBJECT_HOLD, search.hold));
+            return true;
+        }
+        if (found == SIDE_EFFECT_EVALUATING)
+            (void)apply_to_both(world, fixture_advance(1 + fixture_pick(&world->random, 4)));
+        for (uint32_t i = 1; found == SIDE_EFFECT_BARRIER && i <= world->n_grants; i++) {
+            world->awaited += world->grants[i].barrier == search.barrier;
+            if (world->grants[i].barrier == search.barrier)
+                world->grants[i].barrier = 0;
+        }
+    }
+    for (uint32_t i = 1; i <= world->n_grants; i++) {
+        const struct modelled *grant = &world->grants[i];
+        if (grant->was_allowed && !is_allowed(world, grant) && !grant->dismissed &&
+            (grant->live || grant->barrier != 0))
+            world->fault = "the search has missed a grant that the change has disallowed";
+    }
+    return true;
 }
 
 static void check_invariants(struct world *world)
@@ -128,13 +166,15 @@ static void toggle_eligibility(struct world *world, bool *is_there, const char *
 {
     const char *name = strchr(member, ':') + 1;
     *is_there = !*is_there;
-    expect(apply_to_both(world, *is_there ? movers_eligibility(name, member, "web/*", LATER)
-                                          : movers_named(COMMAND_REMOVE_ELIGIBILITY, name)));
+    expect(apply_change(world, *is_there ? movers_eligibility(name, member, "web/*", LATER)
+                                         : movers_named(COMMAND_REMOVE_ELIGIBILITY, name)));
 }
 
 static void random_change(struct world *world)
 {
     uint32_t person = fixture_pick(&world->random, PEOPLE), dice = fixture_pick(&world->random, 100);
+    for (uint32_t i = 1; i <= world->n_grants; i++)
+        world->grants[i].was_allowed = world->grants[i].live && is_allowed(world, &world->grants[i]);
     if (dice < 55) {
         random_request(world, person);
     } else if (dice < 75) {
@@ -146,13 +186,13 @@ static void random_change(struct world *world)
         toggle_eligibility(world, &world->eng_is_eligible, "group:eng");
     } else if (dice < 88) {
         world->all_request = dice > 85;
-        (void)apply_to_both(world, give_roles("user:p*", world->all_request ? ROLE_REQUESTER : 0));
+        (void)apply_change(world, give_roles("user:p*", world->all_request ? ROLE_REQUESTER : 0));
     } else if (dice < 90) {
         world->eng_requests = !world->eng_requests;
-        expect(apply_to_both(world, give_roles("group:eng", world->eng_requests ? ROLE_REQUESTER : 0)));
+        expect(apply_change(world, give_roles("group:eng", world->eng_requests ? ROLE_REQUESTER : 0)));
     } else if (dice < 93) {
         world->mistyped = dice == 90;
-        expect(apply_to_both(world, movers_policy(world->mistyped ? "dv/*" : "db/*", "group:dba", false)));
+        expect(apply_change(world, movers_policy(world->mistyped ? "dv/*" : "db/*", "group:dba", false)));
     } else {
         decide_hold(world);
     }
@@ -178,6 +218,8 @@ static struct world run_seed(uint64_t seed, bool forgets)
                           .all_request = true};
     for (uint32_t person = 0; person < PEOPLE; person++)
         world.groups[person] = DBA;
+    expect(apply_to_both(&world, give_roles("user:ep", ROLE_ENFORCER)));
+    expect(apply_to_both(&world, fixture_register("edge", 1, "*")));
     for (uint32_t step = 0; step < STEPS && world.fault == NULL; step++) {
         random_change(&world);
         world.store->movers.has_work &= !forgets;
@@ -197,14 +239,16 @@ static struct world run_seed(uint64_t seed, bool forgets)
 
 Test(movers_random, every_live_grant_has_a_basis_unless_it_is_held_or_exempt)
 {
-    uint32_t revoked = 0, holds = 0, seeds = getenv("LAPSE_LONG") != NULL ? 400 : 16;
+    uint32_t revoked = 0, holds = 0, awaited = 0, seeds = getenv("LAPSE_LONG") != NULL ? 400 : 16;
     for (uint32_t seed = 1; seed <= seeds; seed++) {
         const struct world world = run_seed(seed, false);
         expect(world.fault == NULL, "seed %u: %s", seed, world.fault);
         revoked += world.revoked;
         holds += world.holds;
+        awaited += world.awaited;
     }
-    expect(revoked > 10 * seeds && holds > seeds, "the runs are worth something: %u, %u", revoked, holds);
+    expect(revoked > 10 * seeds && holds > seeds && awaited > seeds, "the runs are worth something: %u, %u, %u",
+           revoked, holds, awaited);
 }
 
 Test(movers_random, the_oracle_detects_a_store_that_skips_pending_checks)
