@@ -189,6 +189,7 @@ void outcome_poll(struct cli *cli, struct lapse_barrier_view *view)
 struct attestation_search {
     uint64_t barrier;
     json_t *trail;
+    bool has_check_only; /* The barrier has failed at first because of a stopped check-only point. */
 };
 
 static void follow_exposures(void *arg, const struct lapse_audit_record *record)
@@ -200,20 +201,21 @@ static void follow_exposures(void *arg, const struct lapse_audit_record *record)
         (void)exposure_trail_add(search->trail, event, false);
     else if ((uint64_t)audit_number(event, "barrier.id") == search->barrier)
         json_array_foreach (audit_member(event, "exposures"), i, exposure)
-            (void)exposure_trail_follow(search->trail, exposure);
+            search->has_check_only |= !exposure_trail_follow(search->trail, exposure);
     json_decref(event);
 }
 
 /* Prints the attestations that resolved the barrier's exposures. Only operators and auditors can read those events.
- * Other callers can infer an attestation only from the outcome that the barrier had at first. */
-static void print_attestations(struct cli *cli, const struct lapse_barrier_view *view, FILE *out)
+ * Other callers can infer an attestation only from the outcome that the barrier had at first. Returns true if
+ * the record of a check-only point was among the exposures. */
+static bool print_attestations(struct cli *cli, const struct lapse_barrier_view *view, FILE *out)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_BARRIER_COMPLETED, LAPSE_EVENT_EXPOSURE_OPENED,
                                                   LAPSE_EVENT_EXPOSURE_RESOLVED};
     static const struct lapse_audit_callbacks callbacks = {follow_exposures, NULL};
     const struct lapse_audit_tail_args args = {
         {.types = types, .n_types = ARRAY_LEN(types)}, view->barrier.id, view->revision};
-    struct attestation_search search = {view->barrier.id, exposure_trail_new()};
+    struct attestation_search search = {view->barrier.id, exposure_trail_new(), false};
     struct lapse_error error;
     char text[EXPOSURE_TEXT_SIZE];
     const char *key;
@@ -225,15 +227,30 @@ static void print_attestations(struct cli *cli, const struct lapse_barrier_view 
             output_escaped(out, "Attested, not verified: %s\n", exposure_describe(exposure, text));
     }
     json_decref(search.trail);
+    return search.has_check_only;
+}
+
+/* Programs read one object from standard output. */
+static FILE *select_note_stream(const struct cli *cli)
+{
+    return cli_output(cli) == CLI_TABLE ? cli->out : stderr;
+}
+
+static void print_assumption(const struct cli *cli)
+{
+    fputs("Assumed, not verified: sessions that a check-only enforcement point has admitted earlier are closed.\n",
+          select_note_stream(cli));
 }
 
 void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *view)
 {
-    /* Programs read one object from standard output. */
-    FILE *out = cli_output(cli) == CLI_TABLE ? cli->out : stderr;
+    FILE *out = select_note_stream(cli);
     const struct lapse_barrier *barrier = &view->barrier;
+    bool is_assumed = barrier->assumed;
     if (barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->first_outcome != LAPSE_OUTCOME_ENFORCED)
-        print_attestations(cli, view, out);
+        is_assumed |= print_attestations(cli, view, out);
+    if (is_assumed)
+        print_assumption(cli);
     if (view->n_exposures > 0) {
         fputc('\n', out);
         exposures_print(out, view->exposures, view->n_exposures, clock_wall_ms());
@@ -465,6 +482,8 @@ int outcome_finish(struct cli_outcome *outcome, const struct lapse_barrier *barr
     const int code = !outcome->is_required || has_no_outcome ? CLI_OK : outcome_exit_code(barrier);
     if (outcome->view.barrier.id != 0)
         outcome_print_exposures(outcome->cli, &outcome->view);
+    else if (barrier->assumed)
+        print_assumption(outcome->cli);
     print_details(outcome, barrier);
     lapse_barrier_view_free(&outcome->view);
     if (code == CLI_OK)

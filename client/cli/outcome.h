@@ -52,11 +52,11 @@ int outcome_report_change(struct cli_outcome *outcome, const char *name, const c
 /* Waits for the barrier `id` of a call that could not wait for it, and prints it. Returns the exit code. */
 int outcome_of_barrier(struct cli *cli, uint64_t id);
 /* Works like outcome_of_barrier for the barrier of Enforcement.VerifyRevocations. A success that depends on no
- * attestation prints nothing. */
+ * attestation or assumption prints nothing. */
 int outcome_of_verification(struct cli *cli, uint64_t id);
 /* Polls a barrier until it succeeds, until nothing can change it, or until --timeout. Replaces `view`. */
 void outcome_poll(struct cli *cli, struct lapse_barrier_view *view);
-/* Prints the exposures that match a barrier, or the attestations that have resolved them. */
+/* Prints the exposures that match a barrier, or the attestations and assumptions on which its success depends. */
 void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *view);
 /* Prints the error for a call that returned an unsuccessful outcome without a barrier. Returns the exit code. */
 int outcome_fail(struct cli *cli, enum lapse_outcome outcome, const char *detail);

@@ -68,6 +68,7 @@ struct barrier {
     uint64_t grants; /* Number of grants that the command or bulk revocation terminated, including derived grants. */
     enum outcome outcome, first_outcome; /* The current outcome, and the outcome at completion. */
     uint32_t exposures;                  /* Number of open exposures that affect the access that the barrier ended. */
+    bool assumed; /* As in lapse.v1.Barrier. Only store_barrier_get() and store_barrier_of() set it. */
 };
 
 /* Returns the number of points that have a receipt. */

@@ -69,11 +69,50 @@ bool store_barrier_next_open(const struct store *store, uint64_t after, struct b
     return true;
 }
 
-static void read_with_outcome(const struct store *store, uint32_t item, struct barrier *barrier)
+/* Returns the barrier's block of receipts, or NULL if there is no such barrier or no point is in its scope. */
+static const struct receipt_block *block_of(const struct store *store, uint32_t item)
 {
-    barrier_read(&store->barriers, item, store->strings.chunks, barrier);
-    if (barrier->outcome != OUTCOME_NOT_ENDED && barrier->outcome != OUTCOME_FAILED)
-        return;
+    const struct receipt_list *receipts = item == 0 ? NULL : receipt_list_of(&store->barriers, item);
+    return receipts == NULL ? NULL : receipts->block;
+}
+
+static bool has_check_only_point(const struct store *store, uint32_t item)
+{
+    const struct receipt_block *block = block_of(store, item);
+    for (uint32_t i = 0; block != NULL && i < block->n; i++)
+        if (points_at(&store->points, block->entries[i].point)->termination == TERMINATION_NONE)
+            return true;
+    return false;
+}
+
+static bool has_check_only_record(const struct exposure_selection *selection)
+{
+    const struct exposure *exposure;
+    for (uint32_t i = 0; (exposure = exposure_at(selection->store, i)) != NULL; i++)
+        if (exposure->kind == EXPOSURE_CHECK_ONLY && selection->started_ms <= exposure->until_ms &&
+            scope_overlaps(exposure->scope, selection->scope))
+            return true;
+    return false;
+}
+
+/* Returns true if a running or stopped check-only point may have admitted the barrier's access at any time. The store
+ * removes grants that have ended, so it cannot rule that out for a person or a filter. */
+static bool rests_on_assumption(const struct store *store, uint32_t item, const struct barrier *barrier)
+{
+    const bool has_point = barrier->enforced < barrier->points && has_check_only_point(store, item);
+    if (!has_point && store->exposures.n_open == store->exposures.decoded.n) /* Such records do not count as open. */
+        return false;
+    struct exposure_selection selection;
+    selection_of_barrier(store, item, LIMIT_EXPOSURE_BRIEF_SCAN, &selection);
+    const bool is_assumed =
+        selection.started_ms != INT64_MAX &&
+        (has_point || (selection.selector.kind != SELECT_POINT_LOCK && has_check_only_record(&selection)));
+    selection_release(&selection);
+    return is_assumed;
+}
+
+static void update_outcome(const struct store *store, uint32_t item, struct barrier *barrier)
+{
     const struct verdict verdict = barrier_decide_outcome(store, item, NULL);
     barrier->exposures = verdict.exposures;
     /* Once the revoked grant has been removed, the store cannot find all of its extensions. While any exposure exists,
@@ -81,6 +120,14 @@ static void read_with_outcome(const struct store *store, uint32_t item, struct b
     if (verdict.exposures > 0 || grant_id_is_zero(barrier->grant) || slot_find(store, barrier->grant) != 0 ||
         exposure_at(store, 0) == NULL)
         barrier->outcome = verdict.outcome;
+}
+
+static void read_with_outcome(const struct store *store, uint32_t item, struct barrier *barrier)
+{
+    barrier_read(&store->barriers, item, store->strings.chunks, barrier);
+    if (barrier->outcome == OUTCOME_NOT_ENDED || barrier->outcome == OUTCOME_FAILED)
+        update_outcome(store, item, barrier);
+    barrier->assumed = barrier->outcome == OUTCOME_ENFORCED && rests_on_assumption(store, item, barrier);
 }
 
 void store_barrier_exposures(const struct store *store, uint64_t id, store_exposure_cb visit, void *arg)
@@ -129,13 +176,6 @@ bool store_barrier_of(const struct store *store, struct grant_id grant, struct b
         return true;
     }
     return false;
-}
-
-/* Returns the barrier's block of receipts, or NULL if there is no such barrier or no point is in its scope. */
-static const struct receipt_block *block_of(const struct store *store, uint32_t item)
-{
-    const struct receipt_list *receipts = item == 0 ? NULL : receipt_list_of(&store->barriers, item);
-    return receipts == NULL ? NULL : receipts->block;
 }
 
 bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t *position, struct random_id *instance)

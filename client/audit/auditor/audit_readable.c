@@ -8,6 +8,7 @@
 static const struct addition {
     const char *type, *name;
 } additions[] = {
+    {"lapse.v1.Barrier", "assumed"},
     {"lapse.v1.Event", "verification"},
     {"lapse.v1.EventType", "EVENT_POINT_ACTIVATED"},
     {"lapse.v1.EventType", "EVENT_VERIFICATION_STARTED"},

@@ -57,11 +57,11 @@ void evidence_free(struct grant_evidence *evidence)
 {
     if (evidence == NULL)
         return;
-    json_t *const all[] = {evidence->grant,     evidence->timeline,  evidence->sessions, evidence->barriers,
-                           evidence->receipts,  evidence->points,    evidence->policies, evidence->review,
-                           evidence->end,       evidence->locks,     evidence->policy,   evidence->parents,
-                           evidence->advisory,  evidence->leases,    evidence->named,    evidence->use,
-                           evidence->exposures, evidence->summarized};
+    json_t *const all[] = {evidence->grant,    evidence->timeline,   evidence->sessions,  evidence->barriers,
+                           evidence->receipts, evidence->points,     evidence->policies,  evidence->review,
+                           evidence->end,      evidence->locks,      evidence->policy,    evidence->parents,
+                           evidence->advisory, evidence->check_only, evidence->leases,    evidence->named,
+                           evidence->use,      evidence->exposures,  evidence->summarized};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     task_timeline_free(evidence->task);
@@ -81,7 +81,7 @@ uint64_t evidence_first(const struct grant_evidence *evidence)
     return (uint64_t)audit_number(json_array_get(evidence->timeline, 0), "revision");
 }
 
-bool evidence_lacks_use(const struct grant_evidence *evidence)
+static bool lacks_use(const struct grant_evidence *evidence)
 {
     return audit_number(evidence->grant, "activated_ms") != 0 && audit_number(evidence->use, "count") == 0 &&
            audit_number(evidence->grant, "times_used") == 0 && audit_number(evidence->grant, "uses") == 0;
@@ -97,14 +97,31 @@ bool evidence_lacks_session_end(const struct grant_evidence *evidence)
     return evidence->task != NULL && task_timeline_lacks_session_end(evidence->task);
 }
 
+static bool has_ended_access(const struct grant_evidence *evidence)
+{
+    return audit_number(evidence->grant, "activated_ms") != 0 && audit_number(evidence->grant, "ended_ms") != 0;
+}
+
+bool evidence_needs_points(const struct grant_evidence *evidence)
+{
+    return lacks_use(evidence) || has_ended_access(evidence);
+}
+
 void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gaps)
 {
     const json_t *grant = evidence->grant;
     const struct use_span span = {audit_text(grant, "resource"), audit_number(grant, "activated_ms"),
                                   audit_number(grant, "deadline_ms"), audit_number(grant, "ended_ms")};
     char detail[UNUSED_DETAIL_SIZE];
-    json_object_set_new(evidence->use, "never_used", json_boolean(unused_is_never(gaps, &span, detail)));
-    json_object_set_new(evidence->use, "summary", audit_truncated_text(detail));
+    bool is_never_used = false;
+    if (lacks_use(evidence)) {
+        is_never_used = unused_is_never(gaps, &span, detail);
+        json_object_set_new(evidence->use, "never_used", json_boolean(is_never_used));
+        json_object_set_new(evidence->use, "summary", audit_truncated_text(detail));
+    }
+    const char *point = is_never_used || !has_ended_access(evidence) ? NULL : use_gaps_find_check_only(gaps, &span);
+    json_decref(evidence->check_only);
+    evidence->check_only = point == NULL ? NULL : json_string(point);
 }
 
 /* --- The timeline ------------------------------------------------------------------------------------------------- */

@@ -38,12 +38,13 @@ void evidence_barrier(struct grant_evidence *evidence, const struct lapse_barrie
 void evidence_set_open_exposures(struct grant_evidence *evidence, const struct lapse_exposure *exposures, size_t n);
 /* Returns the exposures that concern the grant, by ID. The result is borrowed. */
 json_t *evidence_exposures(const struct grant_evidence *evidence);
-/* Returns true if the grant was activated, but no use of it is recorded. */
-bool evidence_lacks_use(const struct grant_evidence *evidence);
+/* Returns true if evidence_classify_use could add to the document: the grant's access has ended, or has no recorded
+ * use. */
+bool evidence_needs_points(const struct grant_evidence *evidence);
 /* Returns true if a session of the grant, or of another grant of its task, has no recorded end. */
 bool evidence_lacks_session_end(const struct grant_evidence *evidence);
-/* Determines whether a grant without recorded use is proven to be unused. Without this call, the document leaves that
- * question open. */
+/* Determines whether a grant without recorded use is proven to be unused, and whether a check-only point may have
+ * admitted a grant that has ended. Without this call, the document leaves both questions open. */
 void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gaps);
 /* Returns whether any record of the grant was added. */
 bool evidence_found(const struct grant_evidence *evidence);

@@ -2,7 +2,8 @@
  *
  * A check is PRESENT, MISSING, OPEN (still in progress) or NOT_NEEDED. Enforcement and tool calls may also be
  * NOT_ENDED, a gateway may be ADVISORY, a resolved exposure may be ATTESTED, and uses without a session are COUNTED.
- * The evidence is complete if no check is MISSING or OPEN, and no exposure is open. */
+ * The end of sessions at a check-only point is ASSUMED. The evidence is complete if no check is MISSING or OPEN,
+ * and no exposure is open. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -386,6 +387,18 @@ static void check_enforcement(struct checks *checks, const struct grant_evidence
                       : "these records do not show which enforcement points had to confirm");
 }
 
+/* Adds a check if a check-only point may have admitted the grant, unless the evidence already shows open access. */
+static void check_assumption(struct checks *checks, const struct grant_evidence *evidence)
+{
+    char detail[DETAIL];
+    if (evidence->check_only == NULL || checks->not_ended)
+        return;
+    snprintf(detail, sizeof detail,
+             "%s only checks new access, so any sessions there are assumed to close within an hour of the grant's end",
+             json_string_value(evidence->check_only));
+    check_add(checks, "Termination", "ASSUMED", detail);
+}
+
 /* Adds a check for each exposure, whether the grant was revoked or has expired. */
 static void check_exposures(struct checks *checks, const struct grant_evidence *evidence)
 {
@@ -581,7 +594,7 @@ json_t *evidence_document(const struct grant_evidence *evidence, const struct ev
     static void (*const all[])(struct checks *, const struct grant_evidence *) = {
         check_request,   check_policy,       check_decision, check_access,     check_end,
         check_sessions,  check_counted_uses, check_calls,    check_statements, check_enforcement,
-        check_exposures, check_review,       check_timeline};
+        check_exposures, check_assumption,   check_review,   check_timeline};
     struct checks checks = {json_array(), true, false};
     CHECK(evidence->grant != NULL);
     for (size_t i = 0; i < ARRAY_LEN(all); i++)

@@ -42,6 +42,7 @@ struct grant_evidence {
     json_t *parents;            /* Maps each delegated grant to its parent. */
     json_t *points;             /* The registered points, by instance. */
     json_t *advisory;           /* A point that enforced the grant but could be bypassed; NULL if none is recorded. */
+    json_t *check_only;         /* The ID of a check-only point that may have admitted the ended grant, or NULL. */
     json_t *leases;             /* The lease of each point, by ID. */
     json_t *policies;           /* The newest version of each policy, by name. */
     struct task_timeline *task; /* The timeline of the task that this grant has started; NULL if it has started none. */

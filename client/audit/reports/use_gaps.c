@@ -20,7 +20,7 @@ struct point_usage {
     int64_t registered_ms, lost_ms, through_ms;
     int64_t ended_ms; /* When the point's registration ended; 0 while it is registered. */
     uint32_t lease_ms;
-    bool is_complete;
+    bool is_complete, is_check_only;
 };
 
 struct use_gaps {
@@ -81,6 +81,7 @@ static void put_point(struct use_gaps *gaps, const struct lapse_point *point, in
     point_usage->lost_ms = point->use_lost_ms;
     point_usage->through_ms = point->use_through_ms;
     point_usage->is_complete = point->use_complete;
+    point_usage->is_check_only = point->termination == LAPSE_TERMINATION_NONE;
     point_usage->ended_ms = ended_ms;
     free(gaps->resource);
     gaps->resource = NULL;
@@ -124,6 +125,16 @@ void use_gaps_listed(struct use_gaps *gaps, int64_t since_ms, int64_t now_ms)
 }
 
 /* --- Queries ------------------------------------------------------------------------------------------------------ */
+
+const char *use_gaps_find_check_only(const struct use_gaps *gaps, const struct use_span *span)
+{
+    for (const struct point_usage *point = gaps->points; point < ARRAY_END(gaps->points, gaps->n); point++)
+        if (point->is_check_only && point->registered_ms <= span->ended_ms &&
+            (point->ended_ms == 0 || point->ended_ms >= span->activated_ms) &&
+            scope_overlaps(slice_str(point->scope), slice_str(span->resource)))
+            return point->id;
+    return NULL;
+}
 
 static void select_points(struct use_gaps *gaps, const char *resource)
 {

@@ -29,6 +29,9 @@ struct use_span {
     const char *resource;
     int64_t activated_ms, deadline_ms, ended_ms;
 };
+/* Returns the ID of a check-only point that was registered for the resource while a grant, which has ended, was active.
+ * Returns NULL if there is none. The result is borrowed. */
+const char *use_gaps_find_check_only(const struct use_gaps *gaps, const struct use_span *span);
 #define USE_REASON_SIZE 160
 /* Returns the time up to which all uses of the grant are known to be recorded: INT64_MAX for its whole lifetime, or a
  * recent time for an active grant. Otherwise it returns 0, and writes what is missing to `reason`. Consecutive queries

@@ -316,7 +316,7 @@ static int cmd_evidence(struct cli *cli)
         add_barrier(&timeline);
     if (lapse_is_ok(result) && timeline.source.client != NULL && !timeline.is_stale)
         result = add_open_exposures(&timeline, &error);
-    if (lapse_is_ok(result) && evidence_lacks_use(timeline.evidence))
+    if (lapse_is_ok(result) && evidence_needs_points(timeline.evidence))
         evaluate_use(&timeline, is_listed);
     int code = lapse_is_ok(result) ? print_evidence(cli, &timeline) : cli_fail_records(&error);
     record_flags_free(&timeline.source);

@@ -769,6 +769,35 @@ Test(store_exposures, a_check_only_point_counts_for_an_hour_and_only_for_access_
     }
 }
 
+static bool is_assumed(struct store *store, struct command command)
+{
+    const uint64_t id = must_apply(store, command);
+    expect_eq(confirm_barrier(store, id), OUTCOME_ENFORCED);
+    return points_barrier(store, id).assumed;
+}
+
+Test(store_exposures, G5_a_success_is_assumed_if_a_check_only_point_may_have_admitted_the_access)
+{
+    for (int has_left = 0; has_left <= 1; has_left++) {
+        struct store *store = new_store(TERMINATION_NONE);
+        expect_eq(apply_and_confirm(store, revoke_command(1)), OUTCOME_NOT_ENDED);
+        advance_to(store, T0 + LIMIT_CHECK_ONLY_MS - 1);
+        if (has_left)
+            must_apply(store, points_end(1, POINT_END_LEFT));
+        advance_to(store, T0 + LIMIT_CHECK_ONLY_MS);
+        expect(is_assumed(store, lock_command(LOCK_SUBJECT, "user:dev1")));
+        expect_not(is_assumed(store, lock_command(LOCK_RESOURCE, "web/shop")), "the scope is different");
+        if (has_left) {
+            activate_for(store, 3, "user:dev3", "db/prod/orders");
+            expect_not(is_assumed(store, revoke_command(3)), "the grant began after the point had stopped");
+        }
+        points_finish(store);
+    }
+    struct store *store = new_store(TERMINATION_WHILE_RUNNING);
+    expect_not(is_assumed(store, lock_command(LOCK_SUBJECT, "user:dev1")));
+    points_finish(store);
+}
+
 /* --- Session reports (E8) ----------------------------------------------------------------------------------------- */
 
 Test(store_exposures, E8_a_session_is_recorded_with_its_own_time_after_its_grant_has_ended)
