@@ -32,7 +32,7 @@ static int cmd_agent(struct cli *cli)
     if (lapse_is_ok(result))
         result = point_config_check(&config->point, &error);
     if (lapse_is_ok(result) && cli_given(cli, "check-config") && successor_is_check())
-        agent_print_key(config, cli->out);
+        result = agent_print_key(config, cli->out, &error);
     else if (lapse_is_ok(result) && cli_given(cli, "check-config"))
         code = check_finish(cli, 0, CHECK_SETTINGS_OK);
     else if (lapse_is_ok(result) && cli_given(cli, "check"))

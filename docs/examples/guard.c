@@ -1,5 +1,5 @@
 /* Embeds an enforcement point in a program. It caches the grants of a scope, waits until the guard is ready, and
- * performs one access check.
+ * performs one access check. It has no sessions, so it is check-only; guard_server.c terminates sessions.
  *
  *   cc guard.c $(pkg-config --cflags --libs lapse) -pthread -o guard
  *   LAPSE_ENDPOINTS=... LAPSE_CERTIFICATE=... LAPSE_KEY=... LAPSE_CA_FILE=... ./guard SCOPE SUBJECT RESOURCE ACTION
@@ -45,7 +45,8 @@ int main(int argc, char **argv)
                                                      .ca_file = getenv("LAPSE_CA_FILE")},
                                           .id = "example",
                                           .scope = scope,
-                                          .n_scope = 1};
+                                          .n_scope = 1,
+                                          .check_only = true};
     const struct lapse_guard_callbacks callbacks = {.on_state = on_state};
     struct lapse_guard *guard;
     struct lapse_error error;

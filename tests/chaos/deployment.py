@@ -260,7 +260,8 @@ class FullDeployment(Deployment):
         with self.nodejs.place.entered():
             example = create_nodejs_example(self.dir, self.agent_port, self.web_port, ChunkEchoServer().port)
             self.nodejs.application = example.start()
-        self.check_only = self.create_sidecar("web3", "check-only", "web3/*", self.format_nginx_settings("web3"))
+        settings = f"termination = none{self.format_nginx_settings('web3')}"
+        self.check_only = self.create_sidecar("web3", "check-only", "web3/*", settings)
         self.start_nginx("web3", self.check_only.place)
         return [*points, *containers, self.nodejs, self.check_only]
 

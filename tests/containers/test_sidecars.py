@@ -189,7 +189,8 @@ class Sidecars(unittest.TestCase):
                 os.chown(sockets, owner, owner)
                 self.sidecar(
                     "agent",
-                    {"#ports = 443": f"ports = {port}", ":7482": f":{metrics}"},
+                    {":7482": f":{metrics}"}
+                    | ({"#ports =": f"ports = {port}"} if closes else {"#termination =": "termination = none"}),
                     {"/run/lapse-agent": sockets},
                     options,
                     owner,

@@ -74,8 +74,8 @@ class Members(unittest.TestCase):
         config.write_text(
             f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\n"
             f"ca-file = {ca}\n"
-            f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\n"
-            f"listen = 127.0.0.1:{http_port}\nproxy = nginx\n"
+            f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n"
+            f"termination = none\n[http]\nlisten = 127.0.0.1:{http_port}\nproxy = nginx\n"
             f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-Forwarded-User}}\n"
             "resource = web/all\naction = read\n"
         )

@@ -30,7 +30,7 @@ pytestmark = pytest.mark.no_sanitizer
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_FOR_THREADS = 17, 0x4206, 0x4207, 0x40000000
 # The settings of each enforcement point. None needs its resource to be available.
 POINTS = {
-    "agent": "scope = db/*\n[http]\nlisten = 127.0.0.1:{port}\n",
+    "agent": "scope = db/*\ntermination = none\n[http]\nlisten = 127.0.0.1:{port}\n",
     "mcp": "[server]\nname = tools\nurl = http://127.0.0.1:1/mcp\n[agents]\nlisten = http://127.0.0.1:{port}\n",
     "proxy": "[proxy]\nlisten = 127.0.0.1:{port}\n[database shop]\nresource = sql/shop\nserver = "
     "unix:/nonexistent/.s.PGSQL.5432\ndatabase = shop\nrole.read = reader\n",

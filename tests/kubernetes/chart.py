@@ -28,7 +28,7 @@ VALUES = {
             "namespace": "shop",
             "scope": ["web/*"],
             "maps": "[map health]\nmatch.path = /health\npublic = yes\n",
-            "config": {"http": {"proxy": "nginx"}},
+            "config": {"http": {"proxy": "nginx"}, "point": {"termination": "none"}},
         }
     },
 }

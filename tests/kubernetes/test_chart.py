@@ -282,6 +282,8 @@ class Rendering(unittest.TestCase):
             "config.listen.login=false": "login",
             "init.recoveryKey=-----BEGIN PRIVATE KEY-----": "recoveryKey",
             "agents.web.namespace=shop": "scope",
+            "agents.web.scope={web/*}": "agents.web.config.point.termination",
+            "agents.reports.config.http.proxy=caddy,agents.reports.config.connections.ports=443": "connection-header",
         }.items():
             with self.subTest(setting):
                 done = helm("template", "--set", setting, check=False)

@@ -83,6 +83,7 @@ ca-file = /root/pki/ca.pem
 [point]
 id = web
 scope = web/*
+termination = none
 state-directory = /root/agent
 [http]
 listen = 127.0.0.1:7480

@@ -55,6 +55,7 @@ say "installing a node, an agent and backups with a plan"
 in_plan <<'END' >"$work/printed" 2>&1 || die "$(tail -n 20 "$work/printed")"
 systemd-sysusers
 lapse cluster plan --out prod admin.example.org --agent 'admin.example.org/web/*' --backup admin.example.org
+sed -i 's/^# termination =$/termination = none/' prod/agent-*/agent.conf
 prod/run.sh keys prepare sign nodes others
 END
 

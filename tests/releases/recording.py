@@ -55,6 +55,7 @@ ca-file = {ca}
 id = web1
 scope = recorded/*
 lease-ms = 60000
+termination = none
 state-directory = {state}
 [http]
 listen = 127.0.0.1:{port}

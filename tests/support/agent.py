@@ -1,13 +1,18 @@
 """Runs a real `lapse agent` for tests of how clients connect to the cluster."""
 
 import json
+import re
 
 from tests.support.harness import INTEGRATIONS_LAPSE, eventually, free_ports, principal
 from tests.support.proxies import Process, fetch
 
 
 class Agent(Process):
+    """The agent is check-only unless `settings` or `point` sets `termination` or `ports`."""
+
     def __init__(self, cluster, name, seeds, stores_state=False, settings="", point="", scope="db/*"):
+        if not re.search(r"(?m)^(termination|ports) = ", f"{settings}\n{point}"):
+            point = f"termination = none\n{point}"
         (self.port,) = free_ports(1)
         certificate, key, ca = cluster.pki.files("proxy1")
         self.state = cluster.dir / f"{name}-state"

@@ -560,6 +560,7 @@ static void parse_flag(struct probe *probe, int flag)
         options->termination = *optarg == 'n'   ? LAPSE_TERMINATION_NONE
                                : *optarg == 's' ? LAPSE_TERMINATION_WHILE_RUNNING
                                                 : LAPSE_TERMINATION_ALWAYS;
+        options->check_only = options->termination == LAPSE_TERMINATION_NONE;
         break;
     case OPT_LOCATION:
         probe->location = optarg;

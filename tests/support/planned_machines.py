@@ -95,7 +95,8 @@ class PlannedCase(unittest.TestCase):
         self.run_sh(*STEPS)
 
     def plan(self, *args):
-        """Runs `lapse cluster plan`, and moves the paths and addresses in its files to the simulated machines."""
+        """Runs `lapse cluster plan`, and moves the paths and addresses in its files to the simulated machines.
+        New agents are check-only."""
         run(LAPSE, "cluster", "plan", "--out", self.dir, *args)
         system_paths = r"(?<=[\s\"=>:])/(etc|var/lib|run)/lapse"
         for script in *self.dir.glob("**/install.sh"), *self.dir.glob("**/common.sh"):
@@ -104,6 +105,7 @@ class PlannedCase(unittest.TestCase):
             is_node, text = config.name == "lapsed.conf", config.read_text()
             host = (config.parent / "names").read_text().strip() if is_node else config.parent.name[len("agent-") :]
             text = re.sub(rf"{self.work}/[\d.]+", "", text)  # A new node has the settings of the first one.
+            text = text.replace("# termination =", "termination = none")
             if "data-dir" not in text:
                 text = text.replace("[node]\n", "[node]\ndata-dir = /var/lib/lapse\n")
             text = re.sub(system_paths, rf"{self.work}/{host}\g<0>", text).replace(":7482", f":{self.port}")

@@ -32,7 +32,7 @@ class Point:
         pki, self.config = reader.dir / "cluster" / "pki", reader.dir / f"agent-{point_id}.conf"
         self.config.write_text(
             f"[cluster]\nendpoints = {reader.endpoints}\ncertificate = {pki}/{user}.pem\nkey = {pki}/{user}.key\n"
-            f"ca-file = {pki}/ca.pem\n[point]\nid = {point_id}\nscope = {scope}\n[http]\n"
+            f"ca-file = {pki}/ca.pem\n[point]\nid = {point_id}\nscope = {scope}\ntermination = none\n[http]\n"
             f"listen = 127.0.0.1:{self.port}\n"
         )
 

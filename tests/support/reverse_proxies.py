@@ -337,7 +337,7 @@ class DebianCaddy(Caddy):
     program, minimum_version, closes_streams = "/usr/bin/caddy", (2, 6, 2), False
 
     def agent_settings(self):
-        return super().agent_settings().partition("connection-header")[0]
+        return super().agent_settings().partition("connection-header")[0] + "[point]\ntermination = none"
 
 
 class Traefik(ReverseProxy):

@@ -129,6 +129,13 @@ static lapse_result set_ports(const struct setting *setting, const char *value, 
 
 static const char *const ends[] = {"none", "sessions", NULL};
 
+static lapse_result set_termination(const struct setting *setting, const char *value, void *config,
+                                    struct lapse_error *error)
+{
+    ((struct agent_config *)config)->has_termination = true;
+    return setting_word(setting, value, config, error);
+}
+
 /* A row with only a name stands for a setting that all enforcement points share (client/point/config.c). */
 static const struct setting rows[] = {
 #define MEMBER(name) SETTING_MEMBER(struct agent_config, name)
@@ -150,9 +157,9 @@ static const struct setting rows[] = {
     {"point", "max-work-ms"},
     {"point", "terminate-when-stale"},
     {"point", "max-stale-ms"},
-    {"point", "termination", setting_word, MEMBER(ends), .fallback = "none", .words = ends,
+    {"point", "termination", set_termination, MEMBER(ends), .fallback = "", .words = ends,
      .help =
-         "\"sessions\" if every access opens a session that is terminated on revocation or expiry; otherwise \"none\""},
+         "Required without connections.ports: \"sessions\" for programs or PAM, or \"none\" to leave sessions open"},
     {"point", "grants-max"},
     {"point", "use-batch-size", setting_number, MEMBER(use_share), .fallback = "1", .min = 1, .max = 1000000,
      .help = "Number of uses that the agent reserves at a time from a grant with a use limit"},
@@ -184,8 +191,8 @@ static const struct setting rows[] = {
     {"http", "record-after-ms", setting_number, MEMBER(record_after_ms), .fallback = "5000", .min = 0,
      .max = LIMIT_PROGRAM_RECORD_AFTER_MS,
      .help = "Duration after which a program's request is recorded as a session in the audit log; 0 records all"},
-    {"connections", "ports", set_ports, MEMBER(connections.ports), .fallback = "", .example = "#443",
-     .help = "Comma-separated ports of the proxy on which client connections are closed on revocation or expiry"},
+    {"connections", "ports", set_ports, MEMBER(connections.ports), .fallback = "",
+     .help = "Required without point.termination: the proxy's comma-separated ports, on which connections are closed"},
     {"connections", "allow-untracked", setting_switch, MEMBER(connections.allows_untracked), .fallback = "no",
      .help = "Whether to allow requests whose connection cannot be closed; each revocation then leaves an exposure"},
     {"ext_authz", "listen", LOCAL(ext_authz), .example = "#unix:/run/lapse-agent/ext_authz.sock",
@@ -256,6 +263,28 @@ static lapse_result check_termination(const char *file, const struct agent_confi
                           "because the agent must remember across restarts which programs hold connections",
                           file);
     return lapse_ok();
+}
+
+/* Checks that the agent terminates sessions, unless the file declares that it only checks access. The packages check
+ * the same rules before an upgrade (debian/lapse-client.preinst). */
+static lapse_result check_termination_choice(const char *file, const struct agent_config *config,
+                                             struct lapse_error *error)
+{
+    const struct agent_proxy_headers *headers = &config->proxy.headers;
+    const bool has_ports = config->connections.ports.n > 0;
+    if (!has_ports && !config->has_termination)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: sessions would stay open after a revocation; set connections.ports for a reverse proxy, "
+                          "or point.termination = sessions for programs or PAM. To only check new access, set "
+                          "point.termination = none",
+                          file);
+    if (has_ports && headers->uri[0] != '\0' && headers->connection[0] == '\0')
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: connections.ports requires http.connection-header with this proxy, because the agent "
+                          "cannot otherwise find a connection; set it, or replace the ports with point.termination = "
+                          "none",
+                          file);
+    return config->ends == LAPSE_TERMINATION_NONE ? lapse_ok() : check_termination(file, config, error);
 }
 
 /* An agent without maps denies every request of a proxy, so it needs no profile. */
@@ -330,7 +359,7 @@ static lapse_result check_agent(const char *file, const struct agent_config *con
                           file);
     if (config->local[0] != '\0' && *config->local != 'u')
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: local.listen must be unix:/PATH", file);
-    return config->ends == LAPSE_TERMINATION_NONE ? lapse_ok() : check_termination(file, config, error);
+    return check_termination_choice(file, config, error);
 }
 
 lapse_result agent_config_load(const char *file, struct agent_config *config, struct lapse_error *error)
@@ -395,7 +424,9 @@ static const char example_maps[] = "\n# The first matching map gives a request's
 lapse_result agent_config_example(struct buf *out)
 {
     const char *section = "";
-    lapse_result result = buf_printf(out, "# lapse agent --config FILE; see lapse-agent(5).\n");
+    lapse_result result = buf_printf(out, "# lapse agent --config FILE; see lapse-agent(5).\n"
+                                          "# The agent does not start until you set connections.ports or "
+                                          "point.termination.\n");
     for (const struct setting *setting = settings(); setting->key != NULL && lapse_is_ok(result); setting++) {
         const char *example = setting->example;
         /* An example that starts with '#' is printed as a comment. PAM, for instance, needs a separate agent that runs

@@ -17,6 +17,7 @@ struct agent_config {
     char scope[LIMIT_SCOPE_PATTERNS][LIMIT_RESOURCE + 1];
     uint32_t n_scope;
     enum lapse_termination_mode ends;
+    bool has_termination; /* The file sets point.termination. */
     uint32_t use_share;
     /* Listen addresses: "127.0.0.1:7480", "[::1]:7480" or "unix:/run/lapse/agent.sock"; "" disables a listener. TCP is
      * limited to loopback. */

@@ -48,6 +48,14 @@ static bool keep_capabilities(uint64_t retained)
     return !has_others || syscall(SYS_capset, &header, sets) == 0;
 }
 
+bool helper_has_capability(uint32_t capability)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
+    return syscall(SYS_capget, &header, sets) == 0 &&
+           (sets[CAP_TO_INDEX(capability)].effective & CAP_TO_MASK(capability)) != 0;
+}
+
 lapse_result helper_drop_capabilities(bool has_privileged_port, struct lapse_error *error)
 {
     /* With hidepid, /proc hides a process from readers that have fewer capabilities. A root agent keeps the
@@ -221,7 +229,10 @@ lapse_result helper_start(const struct helper_ports *ports, struct privileged_he
         return lapse_ok();
     }
     helper_stop(helper);
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", describe_fault(fault));
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "cannot close connections on connections.ports: %s. Fix that, or replace the ports with "
+                      "point.termination = none to only check new access",
+                      describe_fault(fault));
 }
 
 void helper_stop(struct privileged_helper *helper)

@@ -27,6 +27,8 @@ lapse_result helper_start(const struct helper_ports *ports, struct privileged_he
                           struct lapse_error *error) LAPSE_MUST_USE;
 void helper_stop(struct privileged_helper *helper); /* accepts NULL */
 bool helper_is_running(const struct privileged_helper *helper);
+/* Returns true if the calling thread has this effective capability, such as CAP_KILL. */
+bool helper_has_capability(uint32_t capability);
 /* Drops CAP_NET_ADMIN. Also drops CAP_NET_BIND_SERVICE, unless a listener needs it or the agent runs as root. The
  * calling process must still be single-threaded. Fails with FAILED_PRECONDITION. */
 lapse_result helper_drop_capabilities(bool has_privileged_port, struct lapse_error *error) LAPSE_MUST_USE;

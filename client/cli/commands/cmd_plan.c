@@ -244,8 +244,8 @@ static void print_plan(FILE *out, const char *dir, const struct plan *plan)
         fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles*.sql defines the users' privileges\n",
                 plan_find_proxy(plan, one)->database, one->host, plan->name, one->database);
     for (const struct plan_machine *one = plan->agents.at; one < ARRAY_END(plan->agents.at, plan->agents.n); one++)
-        fprintf(out, "  %s/  an agent on %s; agent.conf has its scopes and maps\n", plan_part_name(one, part),
-                one->host);
+        fprintf(out, "  %s/  an agent on %s; its agent.conf requires connections.ports or point.termination\n",
+                plan_part_name(one, part), one->host);
     if (*plan->backup != '\0')
         fprintf(out, "  backup/  backups on %s; a program named copy-backups there copies them to another site\n",
                 plan->backup);
@@ -319,8 +319,8 @@ static const struct cli_flag plan_flags[] = {
         .name = "agent",
         .value = "HOST/SCOPE",
         .kind = CLI_LIST,
-        .help =
-            "install an agent on this host for a resource or subtree, as in web1.example.org/web/*; may be repeated",
+        .help = "install an agent on this host for a resource or subtree, as in web1.example.org/web/*; it starts only "
+                "after you have chosen in its agent.conf how sessions are terminated; may be repeated",
     },
     {
         .name = "remove",

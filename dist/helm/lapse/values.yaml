@@ -139,7 +139,9 @@ monitoring:
 #     reports:
 #       namespace: shop           # The namespace of the application. The default is that of the release.
 #       scope: [web/reports/*]    # The resources that the agent protects.
-#       config: {}                # Further settings of lapse-agent(5), by section and key.
+#       config:                   # Further settings of lapse-agent(5), by section and key.
+#         point:                  # Either point.termination or connections.ports is required.
+#           termination: sessions # The application closes its own connections. With none, they stay open after a revocation.
 #       maps: |                   # The [map NAME] sections as text, because their order matters.
 #         [map reports]
 #         ...

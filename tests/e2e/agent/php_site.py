@@ -36,7 +36,7 @@ class DocumentedSite:
     def agent_settings(self):
         settings = self.documented_agent_settings()
         if not self.closes_streams:
-            settings = re.sub(r"(connection-header|ports) = .*", "", settings)
+            settings = re.sub(r"(connection-header|ports) = .*", "", settings) + "\n[point]\ntermination = none\n"
         return replace(settings, {"web/reports": "web/reports/${path}"}) + "[log]\nlevel = debug\n"
 
     def wait_ready(self):

@@ -81,6 +81,7 @@ ca-file = {ca}
 id = web1
 scope = web/*
 lease-ms = {lease_ms}
+termination = none
 [http]
 listen = 127.0.0.1:{cls.http_port}
 proxy = custom
@@ -332,7 +333,7 @@ action.* = write
         )
 
     def test_the_example_configurations_admit_a_user_with_a_grant(self):
-        """Runs `lapse agent --example` with dist/nginx. Only addresses and paths are changed."""
+        """Runs `lapse agent --example` with dist/nginx. Only addresses, paths and the choice of termination change."""
         work, (port, metrics) = self.dir / "example", free_ports(2)
         work.mkdir(mode=0o755)
         config = self.cluster.output("dev1", "agent", "--example")
@@ -345,6 +346,7 @@ action.* = write
             "/run/lapse-agent": work,
             "/var/lib/lapse-agent": work,
             "127.0.0.1:7482": f"127.0.0.1:{metrics}",
+            "#termination =": "termination = none",
         }.items():
             self.assertIn(original, config)
             config = config.replace(original, str(here))

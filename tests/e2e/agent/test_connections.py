@@ -468,7 +468,7 @@ action = read
             ("a restored backup", restore_backup),
             ("other ports", lambda: run_other_agent(f"ports = {self.nginx_port}, ", "ports = ")),
             ("a new location ID", lambda: (state / "connections/location-id").write_text(32 * "a" + "\n")),
-            ("a check-only agent", lambda: run_other_agent("ports = ", "#ports = ")),
+            ("a check-only agent", lambda: run_other_agent("ports = ", "[point]\ntermination = none\n#")),
         ):
             with self.subTest(name):
                 self.agent.stop()
@@ -503,13 +503,11 @@ action = read
                 "operator", "Enforcement", "ResolveExposure", id=each.id, reason="host destroyed", container_gone=True
             )
 
-    def test_an_agent_without_the_capability_warns_and_still_decides(self):
-        (port,) = free_ports(1)
-        config = self.write_agent_config("unable", "web2", port)
-        agent = Process(
-            "unable", self.dir, "setpriv", "--bounding-set", "-net_admin", LAPSE, "agent", "--config", config
-        ).start()
-        self.addCleanup(agent.stop)
-        eventually("the agent is ready", lambda: fetch(port, "/readyz")[0] == 200)
-        self.assertIn("the agent cannot close client connections", agent.log())
-        self.assertIn("CAP_NET_ADMIN is missing", agent.log())
+    def test_G5_an_agent_without_the_capability_neither_starts_nor_replaces_a_running_agent(self):
+        config = self.write_agent_config("unable", "web2", *free_ports(1))
+        command = "setpriv", "--bounding-set", "-net_admin", LAPSE, "agent", "--config", config
+        for words in command, ("env", "LAPSE_HANDOVER_CHECK=1", *command, "--check-config"):
+            done = harness.run(*words, check=False, timeout=harness.WAIT_TIMEOUT_S)
+            self.assertEqual(done.returncode, 5, done.stderr)
+            self.assertRegex(done.stderr, "CAP_NET_ADMIN is missing.*point.termination = none")
+        self.assertNotIn("web2", self.cluster.output("operator", "points"))

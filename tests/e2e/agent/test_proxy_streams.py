@@ -132,7 +132,7 @@ def test_a_revocation_exits_with_7_if_traefik_reports_no_connection(stack, cause
         changes = TRAEFIK_WITHOUT_CONNECTION[cause]
 
         def agent_settings(self):
-            return super().agent_settings().partition("connection-header")[0]
+            return super().agent_settings().partition("connection-header")[0] + "[point]\ntermination = none"
 
     site = Site(stack, Untracked)
     grant = site.proxy.grant("/stream/*")

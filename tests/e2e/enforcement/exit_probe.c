@@ -106,7 +106,8 @@ int main(int argc, char **argv)
                                                            .ca_file = getenv("LAPSE_CA_FILE")},
                                                 .id = id,
                                                 .scope = (const char *const[]){"db/*"},
-                                                .n_scope = 1};
+                                                .n_scope = 1,
+                                                .check_only = true};
     const struct lapse_guard_callbacks callbacks = {.on_state =
                                                         strcmp(when, "callback") == 0 ? exit_from_callback : NULL};
     CHECK(atexit(run_last) == 0);

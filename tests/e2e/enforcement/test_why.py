@@ -163,7 +163,7 @@ class Why(unittest.TestCase):
         config.write_text(
             f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
             f"ca-file = {ca}\n"
-            f"[point]\nid = agent-1\nscope = db/*\n[http]\nlisten = 127.0.0.1:{port}\n"
+            f"[point]\nid = agent-1\nscope = db/*\ntermination = none\n[http]\nlisten = 127.0.0.1:{port}\n"
         )
         agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config).start()
         self.addCleanup(agent.stop)

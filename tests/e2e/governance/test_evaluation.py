@@ -26,6 +26,7 @@ ca-file = {authorities}
 id = web1
 scope = *
 lease-ms = 30000
+termination = none
 state-directory = {state}
 [http]
 listen = 127.0.0.1:{port}

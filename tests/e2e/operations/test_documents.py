@@ -111,6 +111,8 @@ class DocumentsTest(unittest.TestCase):
 
     @unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "nginx is not installed")
     def test_the_first_protected_nginx_request_needs_at_most_eight_commands(self):
+        if harness.run("capsh", "--has-p=cap_net_admin", check=False).returncode != 0:
+            self.skipTest("the agent requires the capability CAP_NET_ADMIN")
         reader = Reader(self, "docs/guides/tutorial-nginx.md", nodes=3)
         self.assertLess([command.split()[0] for command in reader.commands].index("curl"), 8)
         first = int(reader.env["LAPSE_PORT"])
@@ -131,7 +133,10 @@ class DocumentsTest(unittest.TestCase):
             (reader.work / name).symlink_to(target)
 
         reader.take("sudo apt-get install")
-        reader.start_command("build/client/lapse agent")
+        # The test has the capability without sudo. Only root can change its groups.
+        prefix = r"^sudo (?=setpriv)" if os.geteuid() == 0 else r"^sudo setpriv .*?(?=build/)"
+        reader.commands = [re.sub(prefix, "env ", command) for command in reader.commands]
+        reader.start_command("env ")
         reader.run_command("sed")
         reader.start_command("/usr/sbin/nginx")
         reader.values |= {
@@ -143,8 +148,7 @@ class DocumentsTest(unittest.TestCase):
         curl = reader.take("curl")
         eventually("nginx admits dev1", lambda: "the reports, for dev1" in reader.shell("dev1", curl, code=None))
         self.assertIn("(NO_GRANT)", reader.shell("dev2", curl.replace("dev1", "dev2")))
-        can_close = harness.run("capsh", "--has-p=cap_net_admin", check=False).returncode == 0
-        reader.run_command("lapse_as operator revoke", code=0 if can_close else 7)
+        reader.run_command("lapse_as operator revoke")
         self.assertIn("(NO_GRANT)", reader.run_command("curl"))
         reader.assert_all_commands_ran()
 

@@ -34,6 +34,12 @@ class PlannedAgent(PlannedCase):
         done = run("curl", "-s", "--unix-socket", socket, "--json", body, "http://localhost/v1/check", check=False)
         return json.loads(done.stdout or "{}").get("reason")
 
+    def test_an_agent_is_not_installed_without_the_choice_of_termination(self):
+        config = self.dir / f"agent-{WEB}/agent.conf"
+        config.write_text(config.read_text().replace("termination = none", "# termination ="))
+        self.run_sh("others", error="set point.termination = none")
+        self.assertIn("\ntermination = none", (self.work / WEB / "etc/lapse/agent.conf").read_text())
+
     def test_a_role_keeps_the_old_scope_until_the_agent_has_restarted(self):
         self.set_scope("web/reports", "api/*")
         self.assertIn("has a new scope", self.run_sh("others", error="its role keeps web/*").stdout)

@@ -90,7 +90,8 @@ class StartErrors(unittest.TestCase):
         config = self.cluster.dir / "agent.conf"
         config.write_text(
             f"[cluster]\nendpoints = {self.node.endpoint}\ncertificate = {certificate}\nkey = {key}\nca-file = {ca}\n"
-            f"[point]\nid = web1\nscope = web/*\n[http]\nlisten = unix:{self.cluster.dir}/http.sock\n"
+            f"[point]\nid = web1\nscope = web/*\ntermination = none\n"
+            f"[http]\nlisten = unix:{self.cluster.dir}/http.sock\n"
         )
         command = LAPSE, "agent", "--config", config
         self.assert_late_files_are_retried("lapse-agent.service", command, certificate, key, ca)

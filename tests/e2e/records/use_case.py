@@ -19,6 +19,7 @@ ca-file = {authorities}
 id = {id}
 scope = {id}/*
 lease-ms = 5000
+termination = none
 [http]
 listen = 127.0.0.1:{port}
 proxy = nginx

@@ -19,7 +19,7 @@ id = web1
 scope = *
 state-directory = {state}
 """
-CHECKS = "[http]\nlisten = 127.0.0.1:{port}\n"
+CHECKS = "termination = none\n[http]\nlisten = 127.0.0.1:{port}\n"
 SESSIONS = "termination = sessions\n[local]\nlisten = unix:{state}.sock\nstate = {state}-sessions\n"
 
 

@@ -1194,13 +1194,20 @@ if {closes}:
             # On a busy machine, the guard's timeout may expire before the agent has reported the reason.
             return None if "was not terminated in time" in reason else reason
 
-        with self.agent_of(*WITHOUT_CGROUPS, "setpriv", "--bounding-set", "-kill", "--inh-caps", "-kill"):
+        # In its own user namespace, the agent's CAP_KILL does not apply to the processes of the sessions.
+        with self.agent_of(*WITHOUT_CGROUPS, "unshare", "--map-root-user"):
             self.assertIn(
                 "could not be terminated: Operation not permitted", eventually("the reason is reported", failure_reason)
             )
         eventually(
             "an agent with CAP_KILL terminates the processes", lambda: not any(session.alive() for session in sessions)
         )
+
+    def test_G5_an_agent_without_the_capability_to_terminate_sessions_does_not_start(self):
+        command = "setpriv", "--bounding-set", "-kill", LAPSE, "agent", "--config", self.agent.dir / "agent.conf"
+        done = harness.run(*command, check=False)
+        self.assertEqual(done.returncode, 5, done.stderr)
+        self.assertIn("CAP_KILL is missing", done.stderr)
 
     def test_a_second_grant_keeps_the_session_open(self):
         first = self.grant(USER, "host/web1", "sudo", duration_ms=5000)

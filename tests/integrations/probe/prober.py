@@ -143,6 +143,7 @@ ca-file = {ca_file}
 [point]
 id = web1
 scope = web/*
+termination = none
 [http]
 listen = 127.0.0.1:{self.agent_port}
 proxy = nginx

@@ -44,7 +44,8 @@ static void open_guard(void *arg)
                                                 .id = process_current()->name,
                                                 .scope = (const char *const[]){RESOURCE},
                                                 .n_scope = 1,
-                                                .lease_ms = point->lease_ms};
+                                                .lease_ms = point->lease_ms,
+                                                .check_only = true};
     struct lapse_error error;
     if (!lapse_is_ok(lapse_guard_open(&options, NULL, NULL, &point->guard, &error)))
         oracle_abort("lapse_guard_open", &error);

@@ -45,6 +45,12 @@ static lapse_result copy_termination_options(struct guard_settings *settings, co
     if ((unsigned)options->termination > LAPSE_TERMINATION_CANCEL_ONLY)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "termination: %u is not a valid mode",
                           (unsigned)options->termination);
+    if (options->termination == LAPSE_TERMINATION_NONE && !options->check_only)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "termination is not set, so sessions would stay open after a revocation; set termination and "
+                          "on_terminate_session, or set check_only if this point only checks new access");
+    if (options->termination != LAPSE_TERMINATION_NONE && options->check_only)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "termination and check_only cannot both be set; remove one");
     if (options->termination != LAPSE_TERMINATION_NONE && !ends_sessions)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "termination: this mode requires on_terminate_session");
     if (options->max_work_ms != 0 &&

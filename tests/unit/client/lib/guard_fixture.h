@@ -185,12 +185,15 @@ static inline void prepare(struct fixture *f)
         .id = "edge-eu-1",
         .scope = f->scope,
         .n_scope = 1,
+        .check_only = true,
     };
 }
 
+/* The guard is check-only unless the test has set `termination`. */
 static inline void open_guard(struct fixture *f)
 {
     struct lapse_error error = {0};
+    f->options.check_only = f->options.termination == LAPSE_TERMINATION_NONE;
     expect(lapse_is_ok(lapse_guard_open(&f->options, &guard_callbacks, &f->seen, &f->guard, &error)), "%s",
            error.message);
 }

@@ -16,7 +16,8 @@ static void teardown(void)
 
 TestSuite(agent_config, .init = make_file, .fini = teardown);
 
-#define HEAD CLUSTER "[point]\nid = web1\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n"
+#define UNDECIDED CLUSTER "[point]\nid = web1\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n"
+#define HEAD CLUSTER "[point]\nid = web1\nscope = web/*\ntermination = none\n[http]\nlisten = 127.0.0.1:0\n"
 #define MAPS HEAD "proxy = nginx\n"
 
 static lapse_result load_config(const char *text, struct lapse_error *error)
@@ -36,6 +37,26 @@ Test(agent_config, a_minimal_configuration_gets_defaults)
     expect_str_eq(config.proxy.headers.uri, "");
     expect_str_eq(config.point.metrics, "");
     expect_eq(config.maps.n, 0);
+}
+
+Test(agent_config, G5_an_agent_is_check_only_only_if_its_file_declares_that)
+{
+    struct lapse_error error;
+    assert_refused(UNDECIDED, "set point.termination = none");
+    assert_refused(UNDECIDED "proxy = nginx\n", "set connections.ports");
+    assert_refused(UNDECIDED "[local]\nlisten = unix:/run/x\n", "point.termination = sessions");
+    assert_refused(UNDECIDED "[point]\ntermination =\n", "none or sessions");
+    expect(lapse_is_ok(load_config(UNDECIDED "proxy = nginx\n[connections]\nports = 443\n", &error)), "%s",
+           error.message);
+}
+
+Test(agent_config, ports_require_that_the_proxy_identifies_its_connections)
+{
+#define CADDY UNDECIDED "proxy = caddy\n[connections]\nports = 443\n"
+    struct lapse_error error;
+    assert_refused(CADDY, "requires http.connection-header");
+    assert_refused(CADDY "allow-untracked = yes\n", "requires http.connection-header");
+    expect(lapse_is_ok(load_config(CADDY "[http]\nconnection-header = X-Client\n", &error)), "%s", error.message);
 }
 
 Test(agent_config, the_console_url_must_be_the_origin_of_a_web_site)
@@ -68,12 +89,17 @@ Test(agent_config, a_boolean_setting_accepts_yes_no_on_and_off)
     }
 }
 
-Test(agent_config, the_example_is_valid_and_lists_every_default)
+Test(agent_config, the_example_lacks_only_the_choice_of_termination)
 {
     struct lapse_error error;
     struct buf text;
     buf_init(&text, 65536);
     expect(lapse_is_ok(agent_config_example(&text)));
+    expect(lapse_is_ok(buf_append(&text, "", 1)));
+    assert_refused((const char *)text.data, "set connections.ports");
+    expect_not_null(strstr((const char *)text.data, "\n#ports = \n"), "the example guesses no port");
+    text.len--;
+    expect(lapse_is_ok(buf_printf(&text, "[connections]\nports = 443\n")));
     expect(lapse_is_ok(buf_append(&text, "", 1)));
     expect(lapse_is_ok(load_config((const char *)text.data, &error)), "%s", error.message);
     expect_eq(config.maps.n, 1);
@@ -88,9 +114,10 @@ Test(agent_config, hosts_that_share_a_file_get_distinct_ids)
     expect_eq(gethostname(host, sizeof host - 1), 0);
     (void)snprintf(expected, sizeof expected, "a-%s.b", host);
     expect(
-        lapse_is_ok(load_config("[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nca-file = "
-                                "ca.pem\n[point]\nid = a-${hostname}.b\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n",
-                                &error)),
+        lapse_is_ok(load_config(
+            "[cluster]\nendpoints = 127.0.0.1:7400\ncertificate = a.pem\nkey = a.key\nca-file = "
+            "ca.pem\n[point]\nid = a-${hostname}.b\nscope = web/*\ntermination = none\n[http]\nlisten = 127.0.0.1:0\n",
+            &error)),
         "%s", error.message);
     expect_str_eq(config.point.id, expected);
     assert_refused("[point]\nid = ${host}\n", "point ID may contain only A-Z");
@@ -166,25 +193,25 @@ Test(agent_config, services_may_send_checks_and_users_only_when_listed)
 Test(agent_config, errors_are_reported_with_file_and_line)
 {
     assert_refused(HEAD "[point]\nlease-ms = 10\n",
-                   ":12: point.lease-ms: \"10\" is not accepted; accepted: a number from 1000 to 60000");
-    assert_refused(HEAD "[point]\nleas-ms = 10\n", ":12: point.leas-ms: unknown setting; did you mean lease-ms");
-    assert_refused(HEAD "[point]\nttl = 10\n", ":12: point.ttl: unknown setting; accepted: id, scope, lease-ms");
-    assert_refused(HEAD "[pint]\nlease = 10\n", ":12: there is no section [pint]");
-    assert_refused(HEAD "[point]\nid = x\n", ":12: point.id: is set twice, first in line 7");
-    assert_refused(HEAD "[point]\nscope = a//b\n", ":12: point.scope:");
+                   ":13: point.lease-ms: \"10\" is not accepted; accepted: a number from 1000 to 60000");
+    assert_refused(HEAD "[point]\nleas-ms = 10\n", ":13: point.leas-ms: unknown setting; did you mean lease-ms");
+    assert_refused(HEAD "[point]\nttl = 10\n", ":13: point.ttl: unknown setting; accepted: id, scope, lease-ms");
+    assert_refused(HEAD "[pint]\nlease = 10\n", ":13: there is no section [pint]");
+    assert_refused(HEAD "[point]\nid = x\n", ":13: point.id: is set twice, first in line 7");
+    assert_refused(HEAD "[point]\nscope = a//b\n", ":13: point.scope:");
     assert_refused(HEAD "[log]\nlevel = loud\n", "debug, info, warn or error");
     assert_refused(HEAD "[http]\nuri-header = a b\n", "http.uri-header");
     assert_refused(HEAD "[http]\nhosts = http://pdp.example.org\n", "names without scheme and port");
     assert_refused(HEAD "[connections]\nports = 443, 70000\n", "comma-separated list of at most 16 ports");
     assert_refused(HEAD "[connections]\nports = 443\n[local]\nlisten = unix:/run/x\n",
                    "connections.ports and local.listen cannot both be set");
-    assert_refused(HEAD "nonsense\n", ":11: is neither [section] nor key = value");
+    assert_refused(HEAD "nonsense\n", ":12: is neither [section] nor key = value");
 }
 
 Test(agent_config, an_agent_that_terminates_sessions_admits_no_untracked_access)
 {
     struct lapse_error error;
-    const char ends[] = HEAD "[point]\ntermination = sessions\n", remembers[] = "state-directory = /var/lib/x\n";
+    const char ends[] = UNDECIDED "[point]\ntermination = sessions\n", remembers[] = "state-directory = /var/lib/x\n";
     char text[1024];
     assert_refused(ends, "point.state-directory is required");
     (void)snprintf(text, sizeof text, "%s%s", ends, remembers);
@@ -199,7 +226,7 @@ Test(agent_config, an_agent_that_terminates_sessions_admits_no_untracked_access)
 
 Test(agent_config, only_an_agent_for_programs_terminates_sessions_without_a_lease_by_default)
 {
-#define PROGRAMS HEAD "[point]\ntermination = sessions\nstate-directory = /var/lib/lapse-agent\n"
+#define PROGRAMS UNDECIDED "[point]\ntermination = sessions\nstate-directory = /var/lib/lapse-agent\n"
     struct lapse_error error;
     expect(lapse_is_ok(load_config(HEAD, &error)) && config.point.end_when_stale == END_WHEN_STALE_NO);
     expect(lapse_is_ok(load_config(PROGRAMS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
@@ -227,11 +254,11 @@ Test(agent_config, maps_are_kept_in_their_order_and_checked)
            "%s", error.message);
     expect_eq(config.maps.n, 2);
     expect_str_eq(config.maps.maps[0]->name, "b");
-    assert_refused(MAPS "[map b]\nsubject = a\nresource = b\n", ":13: map b: action is missing");
+    assert_refused(MAPS "[map b]\nsubject = a\nresource = b\n", ":14: map b: action is missing");
     assert_refused(MAPS "[map b]\nsubject = a\naction = b\n", "map b: resource is missing");
     assert_refused(MAPS "[map b]\nsubject = a\nresource = b\naction = c\naction.GET = d\n", "remove one of them");
-    assert_refused(MAPS "[map b]\nsubject = ${nobody}\n", ":13: map b: subject: unknown variable ${nobody}");
-    assert_refused(MAPS "[map b]\nmatch.path = reports\n", ":13: map b: match.path:");
+    assert_refused(MAPS "[map b]\nsubject = ${nobody}\n", ":14: map b: subject: unknown variable ${nobody}");
+    assert_refused(MAPS "[map b]\nmatch.path = reports\n", ":14: map b: match.path:");
     assert_refused(MAPS "[map b]\nmatch.path = /reports*\n", "match.path");
     assert_refused(MAPS "[map b]\naction.get = read\n", "upper-case");
     assert_refused(MAPS "[map b]\naction.GET = Read\n", "lower-case");
@@ -240,7 +267,7 @@ Test(agent_config, maps_are_kept_in_their_order_and_checked)
     assert_refused(MAPS "[map b]\npublic = yes\nresource = b\n", "a public map allows every request");
     assert_refused(MAPS "[map b]\nmatch.host = Example.org\n", "lower-case");
     assert_refused(HEAD "[map abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyz]\nsubject = x\n",
-                   ":11: the line is too long");
+                   ":12: the line is too long");
 }
 
 Test(agent_config, a_failed_load_keeps_the_previous_configuration)

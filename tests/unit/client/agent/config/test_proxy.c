@@ -3,7 +3,7 @@
 #include "client/agent/config/config.h"
 #include "tests/unit/client/config_file.h"
 
-#define HEAD CLUSTER "[point]\nid = web1\nscope = web/*\n[http]\nlisten = 127.0.0.1:0\n"
+#define HEAD CLUSTER "[point]\nid = web1\nscope = web/*\ntermination = none\n[http]\nlisten = 127.0.0.1:0\n"
 #define MAP(subject) "[map all]\nsubject = " subject "\nresource = web/all\naction = read\n"
 #define USER_MAP MAP("user:${header:X-Forwarded-User}")
 #define EXT_AUTHZ "[ext_authz]\nlisten = 127.0.0.1:0\n"

@@ -87,6 +87,25 @@ Test(guard, reports_initial_grants_and_grants_that_ended_unobserved)
     end(&f);
 }
 
+Test(guard, G5_is_check_only_only_if_its_options_declare_that)
+{
+    struct fixture f;
+    struct lapse_error error;
+    prepare(&f);
+    f.options.check_only = false;
+    expect_eq(lapse_guard_open(&f.options, &guard_callbacks, &f.seen, &f.guard, &error).code, LAPSE_INVALID_ARGUMENT);
+    expect_not_null(strstr(error.message, "termination is not set"));
+    f.options.check_only = true;
+    f.options.termination = LAPSE_TERMINATION_ALWAYS;
+    expect_eq(lapse_guard_open(&f.options, &guard_callbacks, &f.seen, &f.guard, &error).code, LAPSE_INVALID_ARGUMENT);
+    expect_not_null(strstr(error.message, "cannot both be set"));
+    f.options.termination = LAPSE_TERMINATION_NONE;
+    open_guard(&f);
+    ready(&f);
+    expect_eq(f.edge->messages.registrations[0].ends, LAPSE_TERMINATION_NONE);
+    end(&f);
+}
+
 Test(guard, rejects_options_that_no_cluster_accepts)
 {
     struct fixture f;

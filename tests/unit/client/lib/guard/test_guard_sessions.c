@@ -377,6 +377,7 @@ Test(guard_sessions, a_point_declares_what_it_terminates_and_how_long_that_takes
     f.options.termination = LAPSE_TERMINATION_ALWAYS;
     f.options.terminate_timeout_ms = 700;
     f.options.pause_ms = 250;
+    f.options.check_only = false;
     expect_eq(lapse_guard_open(&f.options, NULL, NULL, &f.guard, &error).code, LAPSE_INVALID_ARGUMENT,
               "no callback would terminate its sessions");
     open_guard(&f);
