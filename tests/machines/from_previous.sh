@@ -2,16 +2,18 @@
 # shellcheck shell=bash disable=SC2016,SC2154
 . "$root/tests/releases/previous.sh"
 
-# Runs a script on the machine old1, with the functions that from_previous_install writes. Prints the output only if the script fails.
+old_machine=old1
+
+# Runs a script on $old_machine, with the functions that from_previous_install writes. Prints the output only if the script fails.
 on_old() {
-  { echo '. ./functions; set -x'; cat; } | on_machine old1 >"$work/log" 2>&1 || die "$(tail -n 40 "$work/log")"
+  { echo '. ./functions; set -x'; cat; } | on_machine "$old_machine" >"$work/log" 2>&1 || die "$(tail -n 40 "$work/log")"
 }
 
 # Starts a node from the old packages. /root and /root/old have the old package files, /root/new has the new ones, and apt has the new repository.
 # from_previous_install DIR
 from_previous_install() {
-  local home=$work/old1/disk/root
-  machines_start old1
+  local home=$work/$old_machine/disk/root
+  machines_start "$old_machine"
   mkdir "$home"/{new,old}
   mv "$home"/*.deb "$home/new"
   cp "$previous-packages"/*.deb "$home"
@@ -51,7 +53,8 @@ keeps_connection() {
   local pid
   open_connection
   pid=$(main_pid lapse-agent)
-  dpkg --force-confold --install "$1"/{lapse-client,lapse-agent,libpam-lapse}_*.deb 9>&-
+  dpkg --install "$1"/lapse-client_*.deb 9>&-
+  dpkg --force-confold --install "$1"/{lapse-agent,libpam-lapse}_*.deb 9>&-
   [ "$(main_pid lapse-agent)" != "$pid" ]
   eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
   "/proc/$(main_pid lapse-agent)/exe" --version | grep -F " $2"
@@ -152,6 +155,49 @@ documented_command() {
   runbook docs/operations/upgrade.md "$@" | sed -n "s/^ *ssh [^ ]* '\(.*\)'$/\1/p" | grep .
 }
 
+# Uses its own machine, because a check-only agent and a reboot would affect the other scenarios.
+# test_implicit_check_only DIR VERSION UPGRADE_COMMAND
+test_implicit_check_only() {
+  local old_machine=old2 upgrade="$3 -o Dir::Etc::SourceParts=/nonexistent"
+  say "an upgrade with an implicit check-only agent changes nothing and interrupts no user, also after a reboot"
+  from_previous_install "$1"
+  runbook docs/operations/upgrade.md "Remove the metapackage" | on_old
+  { echo 'unset LAPSE_PROFILE'; root=$previous runbook docs/guides/tutorial-nginx.md "From packages"; } | on_old
+  on_old <<END
+systemctl stop lapse-agent
+sed -i '/^ports = /d' /etc/lapse/agent.conf
+systemctl start lapse-agent
+open_connection
+describe >before
+{ until [ -e finished ]; do responds 200 --user dev1:secret http://localhost:8080/reports/q1 || touch interrupted; sleep 0.1; done; } 2>/dev/null 9>&- &
+code=0
+$upgrade >refused 2>&1 9>&- || code=\$?
+touch finished
+wait
+cat refused
+[ \$code != 0 ]
+grep -E '^ +termination = none' refused | tr -d '\r' >remedy
+[ ! -e interrupted ]
+describe | diff before -
+[ -z "\$(dpkg --audit)" ]
+has_connection
+END
+  machine_kill "$old_machine"
+  machines_start "$old_machine"
+  on_old <<END
+eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
+"/proc/\$(main_pid lapse-agent)/exe" --version | grep -F ' $previous_version'
+sed -i '/^\[point\]\$/r remedy' /etc/lapse/agent.conf
+systemctl reload lapse-agent # The old release accepts the line.
+$upgrade
+"/proc/\$(main_pid lapse-agent)/exe" --version | grep -F ' $2'
+eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1
+END
+  machine_kill "$old_machine"
+  machines_start "$old_machine"
+  on_old <<<'eventually responds 200 --user dev1:secret http://localhost:8080/reports/q1'
+}
+
 # test_upgrade_from_previous DIR
 test_upgrade_from_previous() {
   local command documented version roll_back remove_metapackage
@@ -221,4 +267,6 @@ eventually lapse cluster upgrade
 eventually responds 401 --data {} http://127.0.0.1:7490/mcp
 enforces
 END
+
+  test_implicit_check_only "$1" "$version" "$documented"
 }

@@ -42,7 +42,7 @@ say "every package whose service reads /etc/lapse provides that directory"
 for package in "$work"/packages/*.deb; do
   [[ $(dpkg-deb --contents "$package") = */systemd/system/* ]] || continue
   name=$(dpkg-deb -f "$package" Package)
-  files=$(dpkg-deb -f "$package" Depends | grep -oE 'lapse-[a-z]+' | sed 's,.*,./&_*.deb,' | xargs)
+  files=$(dpkg-deb -f "$package" Pre-Depends Depends | grep -oE 'lapse-[a-z]+' | sed 's,.*,./&_*.deb,' | xargs)
   on_machine host1 >"$work/printed" 2>&1 <<END || die "$name: $(tail "$work/printed")"
 [ ! -e /etc/lapse ]
 apt-get install --yes ./lapse-client_*.deb $files ./${name}_*.deb
