@@ -41,6 +41,12 @@ def test_the_plan_keeps_its_cluster_and_completes_the_removal_of_an_agent(machin
     settings, removed = read_settings(machines.dir), work / "removed.pem"
     removed.write_text((work / REMOVED_AGENT / "etc/lapse/agent.pem").read_text())
 
+    # Before 1.0.0-rc.5, an agent was check-only by default. The upgrade adds this line to the plan, which installs it.
+    config = machines.dir / f"agent-{AGENT}/agent.conf"
+    if "\ntermination = " not in kept[config]:
+        config.write_text(kept[config] + "[point]\ntermination = none\n")
+        kept[config] = kept[work / AGENT / "etc/lapse/agent.conf"] = config.read_text()
+
     machines.plan()
     assert settings <= read_settings(machines.dir)
     assert "warning" not in machines.run_sh(*STEPS).stderr
