@@ -27,6 +27,7 @@
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/points.h"
 #include "tests/sim/system/runtime/wrap.h"
+#include "tests/sim/system/small_store.h"
 #include "tests/sim/system/workload.h"
 
 #define SKIPS_MAX 32u
@@ -231,12 +232,13 @@ static bool find_unconfirmed(const struct store *store, uint64_t revision, struc
     return false;
 }
 
-/* Retention must remove no grant whose end a registered instance has not confirmed (E3). */
+/* Retention must remove no grant whose end a registered instance has not confirmed (E3). A store that exceeds a
+ * capacity removes its oldest ended grants regardless of confirmations. */
 static void check_removal(const struct store *store, uint32_t slot)
 {
     const uint64_t revision = u48_get(store_record(store, slot)->revision);
     struct point point;
-    if (!feature_is_enabled(WITH_AGEING) || store_points(store) == 0)
+    if (!feature_is_enabled(WITH_AGEING) || store_points(store) == 0 || small_store_must_trim(store))
         return;
     if (find_unconfirmed(store, revision, &point))
         oracle_report(RETENTION, "a grant is removed before %.*s has confirmed its end at revision %" PRIu64,

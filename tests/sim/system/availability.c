@@ -427,7 +427,8 @@ void availability_check(const struct instance *instance)
         return;
     if (faults_occurred(ALL_FAULTS, instance->point, sim_now_us(), FOREVER))
         oracle_count(COUNT_AVAILABLE_IN_FAULT);
-    if (instance->lease_seen_us == 0) {
+    /* The successor of a handover inherits `lease_seen_us`, but has to obtain its own first lease. */
+    if (instance->lease_seen_us < instance->started_us) {
         const int64_t since_us = max_i64(instance->started_us, snapshot_disrupted_us[instance->point - world.points]);
         if (sim_now_us() - since_us > get_recovery_us(instance) && !instance_is_deciding(instance))
             oracle_report(AVAILABLE, "%s has not become ready", id);

@@ -8,7 +8,7 @@
 #include "net/grpc/grpc_server.h"
 #include "node/api/point_stream.h"
 #include "node/edge/event_filter.h"
-#include "node/leases/lease_leader.h"
+#include "node/leases/lease_leader_internal.h"
 #include "node/leases/lease_node_internal.h"
 #include "node/shared/renewal_gate.h"
 #include "proto/model.h"
@@ -28,6 +28,7 @@
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/features.h"
+#include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/scheduler.h"
 #include "tests/sim/system/runtime/wrap.h"
@@ -111,20 +112,29 @@ WRAP(bool, guard_failover_on_move, (void *guard, int64_t trip_us, const char *wh
 
 static const struct lease_leader_io *real_leader_io;
 
-static void propose_unless_far_nodes(void *arg, const struct command *command)
+static void propose_command(void *arg, const struct command *command)
 {
-    if (command->type != COMMAND_ALLOW_DISTANT_NODES)
+    if (command->type == COMMAND_DEREGISTER_POINT)
+        history_record_deregistration(command->deregister_point.instance);
+    if (command->type != COMMAND_ALLOW_DISTANT_NODES || !is_broken(BREAK_FAR))
         real_leader_io->propose(arg, command);
 }
 
 WRAP(struct lease_leader *, lease_leader_new,
      (const struct store *store, int64_t now_us, const struct lease_leader_io *io, void *arg))
 {
-    static struct lease_leader_io broken_io;
+    static struct lease_leader_io wrapped_io;
     real_leader_io = io;
-    broken_io = *io;
-    broken_io.propose = propose_unless_far_nodes;
-    return __real_lease_leader_new(store, now_us, is_broken(BREAK_FAR) ? &broken_io : io, arg);
+    wrapped_io = *io;
+    wrapped_io.propose = propose_command;
+    return __real_lease_leader_new(store, now_us, &wrapped_io, arg);
+}
+
+WRAP(int64_t, lease_table_bound, (const struct lease_leader *leader, const struct lease_point *point))
+{
+    struct lease_point changed = *point;
+    changed.floor_us = INT64_MIN;
+    return __real_lease_table_bound(leader, is_broken(BREAK_FIRST_BOUND) ? &changed : point);
 }
 
 WRAP(uint64_t, store_unsettled_revision, (const struct store *store))

@@ -19,6 +19,7 @@
     X(BREAK_FIRST_LEASE, "first-lease", "P3: the first lease of a connection counts from the response")                \
     X(BREAK_LAG, "lag", "P5: a node refuses a renewal while any revocation is in flight")                              \
     X(BREAK_FIRST_SYNC, "first-sync", "P10: barriers wait for a point during its first synchronization")               \
+    X(BREAK_FIRST_BOUND, "first-bound", "P10: the leader allows an activated point no time for its first lease")       \
     X(BREAK_ACTIVATION, "activation", "P10: a point gets leases although barriers skip it")                            \
     X(BREAK_SECOND_REGISTRATION, "second-registration",                                                                \
       "P1: a forgotten instance registers again, and keeps its cache")                                                 \

@@ -48,6 +48,9 @@ static struct {
     int64_t time_ms, elected_us;
     struct random_id expired_leases[1024];
     uint32_t n_expired_leases;
+    /* The instances that a leader has proposed to deregister while they were synchronizing. */
+    struct random_id *ended_synchronizing;
+    uint32_t n_ended_synchronizing, ended_synchronizing_capacity;
     bool is_frozen;
 } history;
 
@@ -195,9 +198,30 @@ static void forget_expiry_without_cache(struct random_id instance)
             history.expired_leases[i] = history.expired_leases[--history.n_expired_leases];
 }
 
-/* Checks that an instance whose lease has expired had the time to obtain one (P10). The margin is for clock drift. */
+static struct cluster_node *find_current_node(void)
+{
+    struct cluster_node *node = cluster.nodes;
+    while (node->host != process_current()->host)
+        CHECK(++node < cluster.nodes + cluster.n_nodes);
+    return node;
+}
+
+void history_record_deregistration(struct random_id instance)
+{
+    struct point point;
+    if (!store_point_get(context_store(find_current_node()->context), instance, &point) || !point.synchronizing)
+        return;
+    ARRAY_GROW(history.ended_synchronizing, history.n_ended_synchronizing, history.ended_synchronizing_capacity);
+    history.ended_synchronizing[history.n_ended_synchronizing++] = instance;
+}
+
+/* Checks that an instance whose lease has expired had the time to obtain one (P10). The margin is for clock drift.
+ * A leader may deregister an absent or replaced instance whose activation is still waiting for its commit. */
 static void check_first_lease(const struct point *point)
 {
+    for (uint32_t i = 0; i < history.n_ended_synchronizing; i++)
+        if (random_id_equal(&history.ended_synchronizing[i], &point->instance))
+            return;
     const struct recorded_event *activation = &history.events[point->activation_revision];
     const int64_t active_us = sim_now_us() - activation->applied_us + ageing_skipped_since(activation->applied_us);
     if (activation->type == STORE_EVENT_POINT_ACTIVATED && active_us < point->lease_ms * 950ll)
@@ -247,14 +271,6 @@ static void record_event(const struct store_event *event, int64_t now_ms)
         if (event->point->ended != POINT_END_LEFT_OPEN)
             check_first_lease(event->point);
     }
-}
-
-static struct cluster_node *find_current_node(void)
-{
-    struct cluster_node *node = cluster.nodes;
-    while (node->host != process_current()->host)
-        CHECK(++node < cluster.nodes + cluster.n_nodes);
-    return node;
 }
 
 WRAP(void, audit_feed_on_event, (struct audit_feed * feed, const struct store_event *event, struct blob *watched))

@@ -23,6 +23,8 @@ struct known_grant *history_find_grant_by_id(struct grant_id id);
 struct known_grant *history_pick_grant(const char *prefix);
 /* Returns whether the cluster has committed that the lease of this instance (16 bytes) has expired. */
 bool history_has_lease_expiry(const uint8_t *instance);
+/* Records that the node of the current process proposes to deregister this instance. */
+void history_record_deregistration(struct random_id instance);
 
 /* Drops the events after `revision`, from which a restored cluster continues. */
 void history_begin_epoch(uint64_t revision);

@@ -105,6 +105,8 @@ test('sim of a barrier that is removed when the time is confirmed', system_sim, 
   args: ['--seed', '1541122289', '--with', 'ageing,restore', '--without', 'rollback,level-changes'])
 test('sim G5 ageing with a restore', system_sim, suite: ['sim', 'long'], timeout: long_sim_timeout_s,
   args: ['--first', '21001', '--seeds', '6', '--with', 'ageing,restore', '--without', 'rollback,level-changes'])
+test('sim G5 ageing with a random configuration', system_sim, suite: ['sim', 'long'], timeout: long_sim_timeout_s,
+  args: ['--first', '25001', '--seeds', '30', '--with', 'ageing,swarm'])
 test('sim of G11 with a shared link, many seeds', system_sim, args: ['--seeds', '20', '--with', 'shared-link'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
 foreach conditions : ['pausing-leader', 'pausing-leader,cut-follower']
   foreach nodes : [['three', '--without'], ['five', '--with']]
@@ -251,5 +253,9 @@ foreach name, arguments : system_breaks
   test('sim oracle catches broken ' + name, system_sim, suite: 'sim', timeout: sim_timeout_s,
     args: ['--break', name, '--seeds', '1000', '--expect-caught', arguments])
 endforeach
+# Only about one seed in a hundred deregisters a point just after its activation.
+test('sim oracle catches broken first-bound', system_sim, suite: ['sim', 'long'], timeout: long_sim_timeout_s,
+  args: ['--break', 'first-bound', '--seeds', '2000', '--expect-caught', 'after its activation', short_runs,
+         '--with', 'regions,point-stop,point-partition,point-reset', '--without', 'five-nodes,many-derived-grants,long-outages'])
 test('sim of the system rejects another violation than the expected one', system_sim, suite: 'sim', timeout: sim_timeout_s, should_fail: true,
   args: ['--break', 'ring', '--seeds', '2', '--expect-caught', open_access, short_runs])

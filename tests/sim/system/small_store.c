@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "store/store.h"
+#include "store/state/internal.h"
 #include "tests/sim/system/runtime/wrap.h"
 
 /* An upper bound of the size of a simulated grant, as store/state/requesters.h counts it. */
@@ -53,6 +53,12 @@ static uint32_t count_ended_grants(int64_t since_us)
 bool small_store_is_full(void)
 {
     return limits.live_grants_max != 0 && world.n_grants - count_ended_grants(0) >= limits.live_grants_max;
+}
+
+bool small_store_must_trim(const struct store *store)
+{
+    return (limits.ended_grants_max != 0 && store_ended(store) > limits.ended_grants_max) ||
+           (limits.ended_bytes_max != 0 && store->requesters.ended_bytes > limits.ended_bytes_max);
 }
 
 /* The store assumes from half of a capacity that it may have trimmed (store_may_have_trimmed_after). */

@@ -3,6 +3,7 @@
 #ifndef LAPSE_TESTS_SIM_SYSTEM_SMALL_STORE_H
 #define LAPSE_TESTS_SIM_SYSTEM_SMALL_STORE_H
 
+#include "store/store.h"
 #include "tests/sim/system/world.h"
 
 /* Draws the limits. Call it before the first store is created. */
@@ -11,6 +12,8 @@ void small_store_draw(void);
 uint32_t small_store_get_ended_grants_max(void);
 /* Returns whether the store has as many live grants as it can hold, so that it must reject a request. */
 bool small_store_is_full(void);
+/* Returns whether `store` has more ended grants than the drawn capacities allow. */
+bool small_store_must_trim(const struct store *store);
 /* Returns whether the store must assume that the drawn limits have removed some ended grant. */
 bool small_store_may_lack_grants(void);
 /* Returns whether the store may assume that a capacity has removed a grant that ended since this true time. */
