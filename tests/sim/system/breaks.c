@@ -144,10 +144,11 @@ WRAP(uint64_t, store_unsettled_revision, (const struct store *store))
 
 WRAP(struct lease_renewal, renewal_gate_issue, (struct renewal_gate * gate))
 {
-    if (!is_broken(BREAK_GATE))
-        return __real_renewal_gate_issue(gate);
     struct renewal_gate copy = *gate;
-    return __real_renewal_gate_issue(&copy);
+    struct lease_renewal renewal = __real_renewal_gate_issue(is_broken(BREAK_GATE) ? &copy : gate);
+    if (is_broken(BREAK_NODE_TIME) && renewal.time_us != 0)
+        renewal.time_us += 300 * MILLISECOND;
+    return renewal;
 }
 
 WRAP(uint32_t, lease_suspend_renewal_ms, (struct lease_node * node, struct lease_entry *entry, int64_t now_us))
@@ -460,6 +461,33 @@ WRAP(bool, guard_cache_put,
 WRAP(bool, guard_cache_extends, (const struct guard_cache *cache, struct grant_id later, struct grant_id earlier))
 {
     return is_broken(BREAK_EARLY_MOVE) || __real_guard_cache_extends(cache, later, earlier);
+}
+
+WRAP(const struct guard_entry *, guard_cache_find_successor,
+     (const struct guard_cache *cache, const struct guard_search *search))
+{
+    return is_broken(BREAK_EXTENSION) ? NULL : __real_guard_cache_find_successor(cache, search);
+}
+
+#define EARLY_DEADLINE_MS 20
+
+WRAP(int64_t, guard_sessions_due_ms, (const struct guard_sessions *sessions))
+{
+    const int64_t due_ms = is_broken(BREAK_DEADLINE) ? INT64_MAX : __real_guard_sessions_due_ms(sessions);
+    return is_broken(BREAK_EARLY_DEADLINE) && due_ms != INT64_MAX ? due_ms - EARLY_DEADLINE_MS : due_ms;
+}
+
+WRAP(void, guard_sessions_end_due, (struct guard_sessions * sessions, const struct session_time *now))
+{
+    const struct session_time changed = {now->us, now->ms + (is_broken(BREAK_EARLY_DEADLINE) ? EARLY_DEADLINE_MS : 0)};
+    if (!is_broken(BREAK_DEADLINE))
+        __real_guard_sessions_end_due(sessions, &changed);
+}
+
+WRAP(void, guard_enforce_lifted_lock, (struct lapse_guard * guard, struct lapse_lock lock))
+{
+    if (!is_broken(BREAK_LIFTED_LOCK))
+        __real_guard_enforce_lifted_lock(guard, lock);
 }
 
 /* True while a guard evaluates locks to terminate sessions. At all other times it evaluates them for access checks. */

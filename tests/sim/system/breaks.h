@@ -16,6 +16,7 @@
     X(BREAK_ADMISSION, "admission", "the leader forgets which enforcement points it has admitted")                     \
     X(BREAK_FAR, "far", "the leader never lengthens the node leases for distant regions")                              \
     X(BREAK_GATE, "gate", "an edge renews a lease from a copy of the gate, which the core never sees")                 \
+    X(BREAK_NODE_TIME, "node-time", "a node's renewals carry a cluster time that is 300 ms ahead")                     \
     X(BREAK_FIRST_LEASE, "first-lease", "P3: the first lease of a connection counts from the response")                \
     X(BREAK_LAG, "lag", "P5: a node refuses a renewal while any revocation is in flight")                              \
     X(BREAK_FIRST_SYNC, "first-sync", "P10: barriers wait for a point during its first synchronization")               \
@@ -38,8 +39,12 @@
     X(BREAK_MOVE, "move", "a guard discards its lease when it follows a failover hint")                                \
     X(BREAK_CACHE_BACK, "cache-back", "a guard's cache returns to an earlier state of a grant")                        \
     X(BREAK_LOCK, "lock", "a guard's checks ignore locks")                                                             \
+    X(BREAK_LIFTED_LOCK, "lifted-lock", "a guard ignores a lock that was set and lifted while it was disconnected")    \
     X(BREAK_KEY, "key", "a guard's checks ignore the key of a login")                                                  \
     X(BREAK_KEY_SESSION, "key-session", "a guard keeps the sessions of a login that was ended")                        \
+    X(BREAK_DEADLINE, "deadline", "a session ignores its deadline, and lasts until the event of the expiry arrives")   \
+    X(BREAK_EARLY_DEADLINE, "early-deadline", "a guard terminates sessions 20 ms before their deadlines")              \
+    X(BREAK_EXTENSION, "extension", "a guard terminates a session at its deadline although its grant was extended")    \
     X(BREAK_ENDS, "ends", "an agent claims that its sessions die with it")                                             \
     X(BREAK_GRACE, "grace", "a relay does not register the time that it needs to close sessions")                      \
     X(BREAK_GOODBYE, "goodbye", "a guard that closes with open sessions reports none")                                 \

@@ -16,6 +16,11 @@ void commands_review(void *unused);
 bool commands_review_failures(struct lapse_client *operator);
 /* Forgets the failed commands, because a restore may undo them. */
 void commands_forget_failures(void);
+/* Returns a random access at `point` that would stay open until `until_us`, and whose resource no command has locked.
+ * Returns NULL if there is none. */
+const struct access *commands_pick_lockable_access(const struct enforcement_point *point, int64_t until_us);
+/* Locks the subject or the resource of such an access, passes the result to the oracle, and lifts the lock again. */
+void commands_lock_access(struct lapse_client *operator, const struct access * access);
 /* Lifts a lock such as "subject:user:dev1". Retries until the outcome is known. */
 void commands_unlock(struct lapse_client *operator, const char * name);
 

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "base/minmax.h"
 #include "client/lib/guard/stream/guard_loop.h"
 #include "proto/model.h"
 #include "tests/sim/system/ageing.h"
@@ -501,6 +502,45 @@ static void inject_reregistration(void *arg)
     fault->ended_us = sim_now_us();
 }
 
+/* Cuts a point off until `until_us`, and for the whole life of a lock on one of its accesses. */
+static void partition_point_during_lock(const struct access *access, int64_t until_us)
+{
+    const struct host *host = access->point->host;
+    const uint32_t n_nodes = cluster.n_nodes;
+    struct known_grant *series = access->grant->original;
+    struct fault *fault = faults_record(WITH_MISSED_LOCK, access->point);
+    oracle_count(COUNT_FAULTS);
+    oracle_check_leases();
+    sim_trace("fault missed-lock begins at %s, for " ACCESS_PREFIX "%u", access->point->id, access->number);
+    series->is_spared = true;
+    for (uint32_t i = 0; i < n_nodes; i++)
+        add_partition(host, cluster.nodes[i].host, 1);
+    commands_lock_access(operator, access);
+    thread_sleep(max_i64(until_us - sim_now_us(), 0));
+    for (uint32_t i = 0; i < n_nodes; i++)
+        add_partition(host, cluster.nodes[i].host, -1);
+    fault->ended_us = sim_now_us();
+    sim_trace("fault missed-lock is over at %s", access->point->id);
+    thread_sleep(SECOND);
+    series->is_spared = false;
+}
+
+/* Lets a point that keeps its sessions without a lease miss some locks. */
+static void inject_missed_locks(void *arg)
+{
+    const struct enforcement_point *point = arg;
+    for (;;) {
+        thread_sleep(sim_between(0, 2 * SECOND));
+        if (sim_now_us() >= world.active_until_us)
+            return;
+        /* The point needs a snapshot only if its lease has expired. Otherwise it receives the lock's events. */
+        const int64_t until_us = sim_now_us() + (sim_chance(80) ? point->lease_ms * MILLISECOND + SECOND : 0);
+        const struct access *access = commands_pick_lockable_access(point, until_us + 2 * SECOND);
+        if (access != NULL && instance_is_deciding(point->instance))
+            partition_point_during_lock(access, until_us);
+    }
+}
+
 /* The first distinct exposure reports of the run. */
 static struct command kept_reports[64];
 static uint32_t n_kept_reports;
@@ -548,10 +588,13 @@ void faults_run(void *unused)
         threads[n++] = thread_spawn(inject_delayed_reports, NULL);
     for (uint32_t i = 0; i < world.n_points && feature_is_enabled(WITH_SLOW_ACTIVATION); i++)
         threads[n++] = thread_spawn(inject_reregistration, &world.points[i]);
+    for (uint32_t i = 0; i < world.n_points && feature_is_enabled(WITH_MISSED_LOCK); i++)
+        if (world.points[i].max_stale_ms > 0)
+            threads[n++] = thread_spawn(inject_missed_locks, &world.points[i]);
     for (;;) {
         if (thread_wait(&command_began, sim_now_us() + sim_between(0, 2 * gap_us)))
             thread_sleep(sim_spread(100, SECOND));
-        const enum feature kind = feature_pick(ALL_FAULTS);
+        const enum feature kind = feature_pick(ALL_FAULTS & ~FEATURE_BIT(WITH_MISSED_LOCK));
         if (sim_now_us() >= world.active_until_us || kind == FEATURE_COUNT || n + POINTS_MAX > ARRAY_LEN(threads))
             break;
         /* A fault of enforcement points may hit all of them at once, as a rollout does. */

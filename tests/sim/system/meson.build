@@ -11,6 +11,7 @@ system_sources = files(
   'catch_up.c',
   'cluster.c',
   'commands.c',
+  'deadlines.c',
   'envelope.c',
   'exposures.c',
   'faults.c',
@@ -64,6 +65,7 @@ system_tests = {
   'sim G5 while points are synchronizing': ['--first', '12001', '--seeds', '12', synchronizing_runs],
   'sim of G5 while points wait for a slot': ['--first', '18001', '--seeds', '4', '--with', 'waiting-points', synchronizing_runs],
   'sim G5 with waiting points and faults': ['--first', '19001', '--seeds', '6', '--with', 'waiting-points,point-kill,point-partition', short_runs],
+  'sim G5 with missed locks': ['--first', '26001', '--seeds', '6', '--with', 'missed-lock,kept-sessions', short_runs],
   'sim G5 with second streams': ['--first', '16001', '--seeds', '20', second_stream_runs],
   'sim G5 without second streams': ['--first', '17001', '--seeds', '20', '--with', 'no-second-streams,single-paths', short_runs],
   'sim G5 while calls wait for turns': ['--first', '20001', '--seeds', '3', '--with', 'busy-loops', '--twice', short_runs],
@@ -154,16 +156,19 @@ test('sim oracle catches a denial while a minority is frozen', system_sim, suite
   args: ['--break', 'move', '--with', 'node-pause', '--without', 'false-hints', '--seeds', '1000', '--expect-caught', 'has lost its lease', short_runs])
 
 # Each planted defect, with a part of its violation's message, and then the features under which the oracle catches it soon.
-small_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill,node-stop,node-power-loss,node-pause,quorum-loss,slow-disk']
+stable_node_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill,node-stop,node-power-loss,node-pause,quorum-loss,slow-disk']
+small_runs = [stable_node_runs, '--without', 'missed-lock']
 # A merged exposure or a check-only point fails many commands, which hides a false success.
 exposure_runs = [small_runs, '--without', 'low-limits,checker']
 window_runs = [small_runs, '--with', 'low-limits,point-kill', '--without', 'checker,stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace']
 stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
 handover_runs = [exposure_runs, '--with', 'handovers,point-stop', '--without', 'point-replace,point-lock,point-pause']
+missed_lock_runs = [stable_node_runs, '--with', 'missed-lock,kept-sessions', '--without', 'point-stop,point-kill,point-replace,point-lock']
 retention_runs = [small_runs, '--with', 'ageing', '--without', 'level-changes']
 open_access = 'is usable at'
 late_permit = 'G5 no permit after success'
 late_decision = 'G5 no decision after the lease'
+early_end = 'before the deadline of'
 stale_session = 'session: STALE'
 system_breaks = {
   'ring': ['the subscriber received revision', short_runs],
@@ -177,6 +182,7 @@ system_breaks = {
   'admission': [late_decision, short_runs],
   'far': ['until all enforcement points decide', '--with', 'far-regions', '--without', 'restore,rollback,long-leases'],
   'gate': [late_decision, short_runs],
+  'node-time': [early_end, short_runs, '--with', 'short-grants', '--without', 'faults'],
   'first-lease': ['after its ping', '--with', 'interruption,distant-points'],
   'lag': [stale_session, '--with', 'sustained-load,distant-points'],
   'first-sync': ['deregistered during its first synchronization', '--with', 'large-batch,distant-points'],
@@ -197,8 +203,12 @@ system_breaks = {
   'move': ['has lost its lease', short_runs, '--with', 'false-hints', '--without', 'faults'],
   'cache-back': [late_permit, short_runs],
   'lock': [late_permit, short_runs],
+  'lifted-lock': ['G5 no session survives a lifted lock', missed_lock_runs],
   'key': [late_permit, short_runs, '--with', 'logout'],
   'key-session': [open_access, short_runs, '--with', 'logout'],
+  'deadline': ['after the deadline of', small_runs, '--with', 'short-grants,point-partition'],
+  'early-deadline': [early_end, small_runs, '--with', 'short-grants'],
+  'extension': ['extends it', small_runs, '--with', 'extensions,short-grants', '--without', 'faults'],
   'ends': [open_access, short_runs, '--with', 'point-kill'],
   'grace': [open_access, exposure_runs, '--with', 'point-partition', '--without', 'stuck-sessions,point-pause,point-kill,point-stop'],
   'goodbye': [open_access, short_runs, '--with', 'point-stop'],

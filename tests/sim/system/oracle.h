@@ -8,9 +8,11 @@
 #define PROPERTIES(X)                                                                                                  \
     X(ONE_HISTORY, "G2 one history")                                                                                   \
     X(NEVER_LATE, "G3 never late")                                                                                     \
+    X(NOT_EARLY, "G3 not early")                                                                                       \
     X(NO_PERMIT_AFTER_SUCCESS, "G5 no permit after success")                                                           \
     X(NO_ACCESS_AFTER_SUCCESS, "G5 no open access after success")                                                      \
     X(NO_DECISION_AFTER_EXPIRY, "G5 no decision after the lease's expiry is committed")                                \
+    X(NO_MISSED_LOCK, "G5 no session survives a lifted lock")                                                          \
     X(NO_LATE_UNLOCK, "G5 no late unlock")                                                                             \
     X(RETENTION, "G5 retention")                                                                                       \
     X(PRECISION, "G5 precision")                                                                                       \
@@ -32,6 +34,7 @@
     X(COUNT_EXPOSURES, "exposures")                                                                                    \
     X(COUNT_ATTESTATIONS, "attestations")                                                                              \
     X(COUNT_PERMITS, "permits")                                                                                        \
+    X(COUNT_EXPIRED_SESSIONS, "expired sessions")                                                                      \
     X(COUNT_AUDITED, "audited sessions")                                                                               \
     X(COUNT_REPORT_BATCHES, "batches of reports")                                                                      \
     X(COUNT_WAITING_REPORTS, "reads that found waiting reports")                                                       \
@@ -80,8 +83,14 @@ bool command_covers_access(const struct command_run *command, const struct acces
 /* Checks a successful command. No access that it covers may be usable now, or be permitted while the command is in
  * force. */
 void oracle_check_success(struct command_run *command);
-/* Forgets the commands that are in force, because a restore may undo them. */
+/* Records that the lock of a failed command is about to be lifted. A guard that has missed the lock must still
+ * terminate the sessions that began before it. */
+void oracle_record_unlock(struct command_run *command);
+/* Forgets the commands that are in force and the lifted locks, because a restore may undo them. */
 void oracle_forget_locks(void);
+/* Returns whether the instance's guard must know that the grant has expired, if it has a lease. Cluster time may jump
+ * forward with a new leader, and a guard learns of that within one lease. */
+bool oracle_is_past_deadline(const struct instance *instance, const struct known_grant *grant);
 /* Runs every guard's check for the grant. No guard may permit it after its deadline, or after a command has
  * succeeded. */
 void oracle_check_decisions(const struct known_grant *grant);
@@ -93,7 +102,7 @@ void oracle_count_use(const struct enforcement_point *point, struct known_grant 
 void oracle_check_leases(void);
 /* A guard must not terminate a session for lack of a lease before the point's maximum time has passed. */
 void oracle_check_stale_termination(const struct known_session *session);
-/* A thread's function: checks the leases and a sample of each guard's decisions, until the run ends. */
+/* A thread's function: checks the leases, the open sessions and a sample of decisions, until the run ends. */
 void oracle_monitor(void *unused);
 /* Each session must be in the audit log with its start and its end, unless its process could not report them. */
 void oracle_check_audit(struct lapse_client *auditor);

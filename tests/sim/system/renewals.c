@@ -6,6 +6,7 @@
 #include "base/minmax.h"
 #include "client/lib/guard/view/guard_state.h"
 #include "tests/sim/system/breaks.h"
+#include "tests/sim/system/deadlines.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/wrap.h"
 
@@ -48,6 +49,8 @@ WRAP(void, guard_state_pong, (struct guard_state * state, uint64_t sequence, uin
 {
     const struct ping *ping = find_ping(state, sequence);
     const int64_t allowed_us = max_i64(state->valid_until_us, ping != NULL ? ping->sent_us + ttl_ms * MILLISECOND : 0);
+    if (ping != NULL && time_us > 0)
+        deadlines_record_pong(ping->sent_us, time_us, ttl_ms > 0);
     __real_guard_state_pong(state, sequence, ttl_ms, time_us);
     if (state->valid_until_us > allowed_us)
         oracle_report(FAIL_CLOSED, "the lease of %s counts from %" PRId64 " us after its ping", process_current()->name,

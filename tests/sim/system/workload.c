@@ -132,7 +132,7 @@ bool workload_log_in(struct person *person)
                                 .n_groups = person->is_in_group,
                                 .issuer = slice_str(ISSUER),
                                 .issuer_subject = slice_str(person->name),
-                                .until_ms = -HOUR_MS};
+                                .until_ms = -LOGIN_MS};
     struct buf value;
     buf_init(&value, SIZE_MAX);
     CHECK(lapse_is_ok(login_encode(&login, &value)));

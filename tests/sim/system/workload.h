@@ -6,6 +6,8 @@
 
 /* A requester who is not among world.people, so that no command locks them. */
 #define BYSTANDER "user:dev9"
+/* The duration of a login. */
+#define LOGIN_MS 3600000
 #define ISSUER "corp"
 #define SCIM_CLIENT "directory"
 /* Policies: one that the command "policy-change" replaces, one that requires a group, and one that starts tasks. */

@@ -76,8 +76,9 @@ struct known_grant {
     int64_t requested_us, ended_us; /* `ended_us` is FOREVER while it is live. */
     int64_t commit_delay_us;        /* Its retention counts from its end's entry, this long before `ended_us`. */
     bool was_checked;               /* A POINT_CHECKER, which cannot terminate sessions, has permitted the grant. */
-    bool is_reserved;       /* A command is in progress for this grant, so no other command may lock its resource. */
-    bool is_from_old_epoch; /* The cluster was restored after this grant was requested. */
+    bool is_reserved; /* A command is in progress for this grant, so no other command may lock its resource. */
+    bool is_spared;   /* Operators do not target its series of extensions, so that a revocation hides no missed lock. */
+    bool is_from_old_epoch;               /* The cluster was restored after this grant was requested. */
     const struct command_run *revoked_by; /* The first successful command that covers it permanently. */
 };
 
@@ -162,7 +163,8 @@ struct known_session {
     char description[NAME_SIZE];
     struct access *access;
     struct instance *instance;
-    struct known_session *previous;     /* The same access's earlier session, or NULL. */
+    struct known_grant *grant;      /* Differs from the access's grant if two instances have moved their sessions. */
+    struct known_session *previous; /* The same access's earlier session, or NULL. */
     struct lapse_guard_session *handle; /* NULL after the instance has released it. */
     bool must_end;                      /* The guard has requested its termination, or the instance is stopping. */
     bool is_abandoned;                  /* The instance has released it without verifying its termination. */
@@ -170,6 +172,7 @@ struct known_session {
     bool is_deferred;                   /* The guard records it only after RECORD_AFTER_MS, or if it is terminated. */
     bool is_from_old_epoch;             /* It has started before a restore. */
     int64_t started_us, released_us;    /* `released_us` is valid once `handle` is NULL. */
+    int64_t overdue_us;                 /* Since when it has been seen to outlive its deadline, or 0. */
     uint64_t start_revision;            /* The revision of its first start in the audit log; 0 if there is none. */
     bool has_end_record;                /* Whether the audit log has the session's end. */
 };
@@ -201,6 +204,9 @@ struct command_run {
     int64_t began_us;
     uint64_t barrier; /* The barrier of a failed command; 0 if it has none. */
     bool is_in_force; /* It succeeded, and its lock (if any) has not been lifted. */
+    /* A revision at which the lock of a failed command was still in force, or 0. From then on, the lock may have been
+     * lifted, and the command covers only the sessions that began before it. */
+    uint64_t locked_revision;
     SLIST_ENTRY(command_run) entry;
 };
 
