@@ -215,8 +215,11 @@ static void wait_for_end_of_persistent_fault(void)
 static void inject_persistent_fault(void *unused)
 {
     static const enum feature kinds[] = {WITH_NODE_KILL, WITH_NODE_PARTITION, WITH_HUNG_DISK};
-    const enum feature kind = kinds[sim_below(ARRAY_LEN(kinds))];
+    enum feature kind = kinds[sim_below(ARRAY_LEN(kinds))];
     thread_sleep(sim_between(0, world.active_until_us - sim_now_us()));
+    /* Below feature level 6, a leader with a hung disk may never find a successor (raft/replica/replica_disk.c). */
+    if (kind == WITH_HUNG_DISK && history_had_old_level(sim_now_us()))
+        kind = WITH_NODE_KILL;
     struct cluster_node *node = sim_chance(60) ? cluster_find_leader() : NULL;
     node = node != NULL ? node : &cluster.nodes[sim_below(cluster.n_nodes)];
     struct fault *fault = faults_record(kind, NULL);
