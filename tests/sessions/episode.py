@@ -15,7 +15,7 @@ import urllib.parse
 
 import grpc
 
-from tests.sessions import generators
+from tests.sessions import api_calls, generators
 from tests.sessions.model import NEVER, TASK_USES, Ending, Grant, Lock, Model, Request
 from tests.sessions.traffic import Http1Connection, Http2Connection
 from tests.sessions.users import User
@@ -58,6 +58,7 @@ CHANGES = "cluster roles set", "policy apply", "lifecycle confirm"
 USER_LOCKS = "lock subject", "logout", "offboard"
 LOCK_DURATION_S = 2
 
+EXPOSURE_OF_RESTART = "the point stopped without verifying"
 NOTHING_MATCHED, PARTIAL, REJECTED, NOT_FOUND, TIMED_OUT, FAILED = 6, 9, 10, 3, 4, 5
 
 
@@ -498,16 +499,20 @@ class Episode:
         """Runs the operator's command `name`, sometimes beside a burst of requests, and returns its Ending and its
         output. It revokes the grants `ends`. Healthy agents allow only the exit codes 0 and `codes`."""
         ending = Ending(name=name, began=time.monotonic(), target=target)
+        api_call = api_calls.translate(name, arguments) if self.chance(0.3) else None
+        # A change through the API reports only on the grants that it revokes itself, and names only one barrier.
+        is_api_change = api_call and name == "cluster roles set"
+        unreported, ended = Ending(name=name, began=ending.began), self.select(self.may_have_ended)
         for grant in ends:
-            grant.endings.append(ending)
+            grant.endings.append(unreported if is_api_change and grant in ended else ending)
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            command = pool.submit(self.run_and_observe, *name.split(), *arguments)
+            command = pool.submit(self.run_and_observe, *name.split(), *arguments, api_call=api_call)
             if self.chance(0.3):
                 self.step_burst(pause_s=0.02)
         done, returned = command.result()
-        ending.returned = returned
+        ending.returned = unreported.returned = returned
         code, output = done.returncode, done.stdout + done.stderr
-        self.note_command(ending, arguments, code, output)
+        self.note_command(ending, (*arguments, "(through the API)") if api_call else arguments, code, output)
         if code == 0:
             ending.done = returned
         elif code in codes or self.is_documented_rejection(output, code, ending):
@@ -516,9 +521,10 @@ class Episode:
             ]
             if active and "lifecycle" not in output:
                 self.failures.append(f"lapse {name} has exited with {code}, although it applies to {active}")
-        elif not self.is_excused(ending, code, output):
+        elif not self.is_excused(ending, code, output) and not (api_call and self.has_met_restart(ending, output)):
             self.failures.append(f"lapse {name} has exited with {code}, although all agents were healthy")
-        elif "awaits confirmation" not in output and self.chance(0.6):  # No barrier covers the grants of a hold.
+        # No barrier covers the grants of a hold.
+        elif "awaits confirmation" not in output and not is_api_change and self.chance(0.6):
             self.wait_for_barriers(ending, re.findall(r"lapse barrier (\d+)", output))
         return ending, output
 
@@ -536,6 +542,15 @@ class Episode:
         is_broad = ending.name in CHANGES or (ending.name in USER_LOCKS and code == FAILED)
         return self.site.excuses_command(*interval) or (is_broad and self.site.names_private_point(output, *interval))
 
+    @staticmethod
+    def may_have_ended(grant):
+        related = grant.lineage() + (grant.task.lineage() if grant.task else [])
+        return any(each.endings or each.max_uses for each in related)
+
+    def has_met_restart(self, ending, output):
+        """Unlike a command, a call of the API does not wait for the exposure of a restarting agent to be resolved."""
+        return EXPOSURE_OF_RESTART in output and self.site.is_disturbed(ending.began, ending.returned, "is_restart")
+
     def is_documented_rejection(self, output, code, ending):
         """Returns whether a command has correctly failed without waiting. The revocation of an ended grant reports a
         session that is still listed. That command and "sessions terminate" also report a restarting agent at once."""
@@ -545,9 +560,11 @@ class Episode:
         never_waits = is_ended or ending.name == "sessions terminate"
         return never_waits and self.site.is_disturbed(ending.began, ending.returned, "is_restart")
 
-    def run_and_observe(self, *arguments):
+    def run_and_observe(self, *arguments, api_call=None):
         """Checks the sockets immediately after the command, because G5 allows no delay."""
-        done = self.cluster.lapse("operator", *arguments, code=None)
+        done = (
+            api_calls.send(self.site, *api_call) if api_call else self.cluster.lapse("operator", *arguments, code=None)
+        )
         returned = time.monotonic()
         self.poll()
         return done, returned

@@ -17,7 +17,7 @@ import uuid
 import grpc
 
 from tests.sessions import generators
-from tests.sessions.episode import Episode
+from tests.sessions.episode import EXPOSURE_OF_RESTART, Episode
 from tests.sessions.model import RESTART_PAUSE_S, Barriers, Disturbance, find_overlap
 from tests.sessions.points import Program, create_private_points, start_points
 from tests.sessions.traffic import Application
@@ -31,7 +31,6 @@ EPISODES_AT_ONCE = 8
 EPISODES_FOR_ALL_FIELDS = 40
 BARRIER_INTERVAL_S = 0.1
 EXPOSURES_INTERVAL_S = 0.5
-EXPOSURE_OF_RESTART = "the point stopped without verifying"
 RETRIED_CODES = grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED
 POLICY = """policy: barriers
 rules:
