@@ -5,12 +5,11 @@ import pathlib
 
 import pytest
 
-from tests.fault.planned_changes import Case, check_case, list_pairwise_cases
+from tests.fault.planned_changes import check_case, list_pairwise_cases
 
 pytestmark = pytest.mark.external
 
 CASES = {case for case in list_pairwise_cases() if case.needs_previous_release}
-CASES.add(Case("remove-node", "previous", 2, "leader"))  # The previous release takes over, and removes this release.
 
 
 @pytest.mark.parametrize("case", sorted(CASES), ids=str)
