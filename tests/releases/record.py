@@ -152,8 +152,8 @@ def record_api(release, expected):
             cluster.lapse("ops", *query.split())
         agent, port = cluster.start_agent(endpoint)
         grant = request_access(cluster, "recorded/on-wire")
-        # The agent has registered, and the grant was requested, approved and activated.
-        revision = int(expected["status"]["revision"]) + 4
+        # The agent was registered and activated, and the grant was requested, approved and activated.
+        revision = int(expected["status"]["revision"]) + 5
         eventually("the agent allows access", lambda: is_allowed(port, "recorded/on-wire"))
         # The agent reports the use from a timer. If that write overlapped a call, the replayed revisions could differ.
         eventually("the use is recorded", lambda: cluster.node.has_reached("lapse_revision", revision + 1))

@@ -21,7 +21,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 
 def rank_version(version):
     """Returns the sort key of a version. A candidate, such as 1.0.0~rc.4, precedes its release."""
-    release, _, candidate = version.partition("~rc.")
+    release, _, candidate = version.removesuffix("~dev").partition("~rc.")
     return [*map(int, release.split(".")), int(candidate) if candidate else math.inf]
 
 
