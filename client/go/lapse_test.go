@@ -290,6 +290,14 @@ func TestTokenIdentifiesClient(t *testing.T) {
 	request.Token, _ = f.cli("dev1", "token", f.grant)
 	f.waitAllowed(request)
 	f.expectResponse(f.get(server, "Bearer "+request.Token), http.StatusOK, "user:dev1 []")
+	named := f.newServer(lapse.Request{Resource: request.Resource, Action: "read", Subject: "user:dev2"}, func(http.ResponseWriter, *http.Request) {})
+	named.Start()
+	f.expectResponse(f.get(named, "Bearer "+request.Token), http.StatusForbidden, "NO_GRANT")
+	request.Subject = "user:dev2"
+	var denied *lapse.DeniedError
+	if _, err := f.agent.Begin(context.Background(), request); !errors.As(err, &denied) || denied.Reason != "OTHER_SUBJECT" {
+		t.Fatalf("got %v, want a denial of another subject's token", err)
+	}
 	f.expectResponse(f.get(server, ""), http.StatusUnauthorized, "NO_SUBJECT")
 	f.expectResponse(f.get(server, "Bearer lps_short"), http.StatusForbidden, "BAD_REQUEST")
 	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")

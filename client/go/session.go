@@ -17,7 +17,8 @@ import (
 )
 
 // A Request describes an access. The program must have authenticated everything that it states about the client.
-// The client is identified by Token if that is set, otherwise by Subject, and otherwise by Certificate.
+// The client is identified by Subject if that is set, otherwise by Certificate, and otherwise by Token. A token of
+// another subject than that client is denied.
 type Request struct {
 	Resource string `json:"resource"` // For example, "web/reports".
 	Action   string `json:"action"`   // For example, "read".

@@ -20,7 +20,8 @@ export function connect(options: ConnectOptions): Promise<Agent>;
 
 /**
  * Describes an access. The program must have authenticated everything that it states about the client.
- * The client is identified by `token` if that is set, otherwise by `subject`, and otherwise by `certificate`.
+ * The client is identified by `subject` if that is set, otherwise by `certificate`, and otherwise by `token`. A token of
+ * another subject than that client is denied.
  */
 export interface Access {
   resource: string;

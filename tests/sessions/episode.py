@@ -47,6 +47,7 @@ ENDING_STEPS = {
     "revoke": 4,
     "revoke_by_filter": 1.5,
     "lock": 3,
+    "lend_token": 2,
     "lock_second_resource": 2,
     "terminate": 2,
     "log_out": 2,
@@ -341,15 +342,17 @@ class Episode:
         self.connections.append(protocol(point, source))
         return self.connections[-1]
 
-    def step_send(self, grant=None, connection=None, kind=None, is_late=False):
-        """Sends a request that the grant usually allows, and returns it."""
+    def step_send(self, grant=None, connection=None, kind=None, is_late=False, name=None):
+        """Sends a request that the grant usually allows, and returns it. A `name` is sent beside the grant's token."""
         grant, choose = grant or self.pick_grant(), self.random.choice
         if connection is None:
             usable = [each for each in self.connections if each.is_usable()]
             connection = choose(usable) if usable and self.chance(0.4) else self.connect(grant)
         point, action = connection.point, choose(grant.actions if self.chance(0.95) else ["read", "write"])
         kinds = ["short", "short", "download", "download", "download", "unread"] + ["upload"] * 4 * (action == "write")
-        has_token = grant.token and point.passes_tokens and self.chance(0.6)
+        has_token = grant.token and point.passes_tokens and (name or self.chance(0.6))
+        if has_token and not name:
+            name = choose(["", "", grant.subject, grant.subject, self.other_user(grant.subject)])
         is_bound = grant.presenter or grant.certificate_sha256
         presenter = None
         if point.passes_certificates and self.chance(0.9 if is_bound else 0.35):
@@ -362,6 +365,7 @@ class Episode:
             resource=grant.resource.replace("*", choose("aab")),
             action=action,
             token_of=grant if has_token else None,
+            name=name if has_token else None,
             certificate=presenter and choose(self.users[presenter].certificates[-2:]),
         )
         self.send(request, point.has_late_checks and (is_late or self.chance(0.1)))
@@ -376,6 +380,9 @@ class Episode:
         if request.token_of:
             headers["authorization"] = request.token_of.token
             details.append(f"token of {request.token_of.name}")
+        if request.name is not None:
+            headers["x-user"] = request.name
+            details.append(f"name {request.name!r}")
         if certificate := request.certificate:
             headers["x-certificate"] = urllib.parse.quote(certificate.pem)
             headers |= {"x-spiffe-id": certificate.spiffe_id, "x-key-sha256": certificate.key_sha256.hex()}
@@ -412,7 +419,7 @@ class Episode:
 
     def send_copy(self, request, connection, resource, kind):
         """Sends a request with the same action and credentials as `request`, and returns it."""
-        same = {name: getattr(request, name) for name in ("subject", "action", "token_of", "certificate")}
+        same = {name: getattr(request, name) for name in ("subject", "action", "token_of", "certificate", "name")}
         copy = Request(number=next(self.site.numbers), kind=kind, connection=connection, resource=resource, **same)
         self.send(copy, is_late=False)
         self.wait_for_decision(copy)
@@ -652,6 +659,24 @@ class Episode:
         self.send_copy(first, bystander, first.resource, "download")
         with self.locking(self.run, resource=resource):
             self.cover_streams("a lock on a second resource", [second] if first.admitted < NEVER else [])
+
+    def step_lend_token(self):
+        """Opens streams with a token beside the name of each user, and locks the user who is not its subject."""
+        omit = {"scheduled", "manual", "short", "derived", "counted", "certificate", "spiffe_id"}
+        grant = self.step_request_grant({"token"}, omit)
+        if grant is None or grant.token is None:
+            return
+        points = [each for each in self.site.points if each.passes_tokens and each.is_reverse_proxy]
+        self.step_pause()
+        streams = {
+            name: self.step_send(grant, self.connect(grant, points), "download", name=name) for name in self.users
+        }
+        for stream in streams.values():
+            self.wait_for_decision(stream)
+        borrower = self.other_user(grant.subject)
+        with self.locking(self.run, user=borrower):
+            self.cover_streams("a lock on the name beside a token", [streams[borrower]])
+            self.step_send(grant, self.connect(grant, points), name=borrower)
 
     def step_terminate(self):
         """Terminates a listed session of a program."""

@@ -132,6 +132,7 @@ class Request:
     action: str
     token_of: Grant = None
     certificate: Certificate = None
+    name: str = None  # The user's name beside a token, or "" for no name. None stands for the subject.
     sent: float = NEVER
     # The application observes the next four members.
     admitted: float = NEVER
@@ -196,10 +197,18 @@ class Model:
             and covers(grant.resource, request.resource)
             and request.action in grant.actions
             and request.token_of in (None, grant)
+            and (request.name in (None, "", grant.subject) or Model.allows_other_name(grant, request))
             and grant.address in ("", request.connection.source[0])
             and grant.presenter in ("", certificate.user)
             and grant.certificate_sha256 in (b"", certificate.sha256)
         )
+
+    @staticmethod
+    def allows_other_name(grant, request):
+        """Only a map accepts a token beside another name than the subject's, and a session has only one presenter
+        (lapse-agent(5), agent-protocol.md)."""
+        presenter = request.certificate.user if request.certificate else request.name
+        return request.point.is_reverse_proxy and request.name in (presenter, grant.requester)
 
     @staticmethod
     def applies(lock, request):
@@ -208,7 +217,8 @@ class Model:
             return lock.certificate in (certificate, token_of and token_of.token_certificate)
         if lock.resource:
             return covers(lock.resource, request.resource)
-        return lock.user in (request.subject, certificate and certificate.user, token_of and token_of.requester)
+        others = request.name, certificate and certificate.user, token_of and token_of.requester
+        return lock.user in (request.subject, *others)
 
     def find_grants(self, request):
         """Returns the grants under which the request was admitted, or may have been."""

@@ -31,7 +31,11 @@ def parse_head(head):
     """Returns the action, the path and the headers of a request."""
     request_line, *lines = head.decode().strip().split("\r\n")
     method, path, _ = request_line.split()
-    return ACTIONS[method], path, {name.lower(): value for name, value in (line.split(": ", 1) for line in lines)}
+    return (
+        ACTIONS[method],
+        path,
+        {name.lower(): value.strip() for name, value in (line.split(":", 1) for line in lines)},
+    )
 
 
 def format_denial(reason):
@@ -46,10 +50,12 @@ def describe_credentials(headers):
     pem = urllib.parse.unquote(headers.get("x-certificate", ""))
     if "authorization" not in headers:
         return {"certificate": pem} if pem else {"subject": f"user:{headers['x-user']}"}
+    fields = {"token": headers["authorization"]} | (
+        {"subject": f"user:{headers['x-user']}"} if headers["x-user"] else {}
+    )
     if not pem:
-        return {"token": headers["authorization"]}
-    return {
-        "token": headers["authorization"],
+        return fields
+    return fields | {
         "spiffe_id": headers["x-spiffe-id"],
         "certificate_sha256": hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest(),
         "key_sha256": headers["x-key-sha256"],

@@ -221,15 +221,18 @@ static enum agent_refusal expand_token(const struct agent_map *map, const struct
     return refusal;
 }
 
-/* Finds the subject that the grant must have: the token's, or the one that the template names. */
+/* Finds the client's token and name. Either one is sufficient. The name is also needed beside a token, because a lock
+ * on that name must deny the request. */
 static enum agent_refusal expand_subject(const struct agent_map *map, const struct request_attributes *attributes,
                                          struct agent_check_request *check, char *detail)
 {
     enum agent_refusal refusal = expand_token(map, attributes, check, detail);
-    if (refusal != AGENT_MAPPED || check->has_token || map->subject.n_pieces == 0)
+    if (refusal != AGENT_MAPPED || map->subject.n_pieces == 0)
         return refusal;
     refusal = expand_template("subject", &map->subject, attributes, check->subject, sizeof check->subject, detail);
-    return refusal == AGENT_NO_VALUE ? AGENT_NO_SUBJECT : refusal;
+    if (refusal != AGENT_NO_VALUE)
+        return refusal;
+    return check->has_token ? AGENT_MAPPED : AGENT_NO_SUBJECT;
 }
 
 enum agent_refusal agent_check_request_validate(const struct agent_check_request *check, char detail[AGENT_DETAIL_SIZE])

@@ -8,7 +8,7 @@
  *   subject = user:${header:X-Forwarded-User}
  *   resource = web/reports/${path:2}
  *   action = read                    (or a table by method: action.GET = read)
- *   token = ${header:Authorization}  (a bearer token identifies the subject; for other values `subject` applies)
+ *   token = ${header:Authorization}  (a bearer token selects its grant, and `subject` then names the presenter)
  *
  *   [map preflights]                 (public requests, which are permitted without a check)
  *   match.method = OPTIONS

@@ -47,6 +47,17 @@ void guard_register(struct lapse_guard *guard);
 lapse_result guard_session_begin_since(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                        struct guard_position admitted, struct lapse_guard_decision *decision,
                                        struct lapse_guard_session **session, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* The member of a query in which a client's name belongs, if the client also presents a token. */
+enum guard_name_member {
+    GUARD_NAME_IN_SUBJECT, /* The check then denies the request unless the name is the subject of the token's grant. */
+    GUARD_NAME_IN_SPIFFE_ID, /* The name is the presenter of another subject's grant. */
+    GUARD_NAME_IS_COVERED    /* The name is the query's SPIFFE ID or the grant's requester, to which locks apply. */
+};
+
+/* Returns how to check a query with a token so that locks apply to the name in `query->subject`, and so that this name
+ * satisfies no binding. Any thread may call this function. */
+enum guard_name_member guard_classify_name(struct lapse_guard *guard, const struct lapse_guard_query *query);
 /* Keeps this guard from exhausting the session's grant until the session is closed, even if it is not the session of
  * the last use. Any thread may call this function. */
 void guard_session_retain_grant(struct lapse_guard_session *session);

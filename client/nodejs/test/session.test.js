@@ -186,6 +186,10 @@ test("a token identifies the client", () =>
     const { output: token } = await lapse("dev1", "token", grant);
     await waitAllowed({ resource, action, token });
     assert.equal(await getWith(token), "200 user:dev1 []");
+    const other = { resource, action, subject: "user:dev2" };
+    const named = await listen(protectServer(agent, other, http.createServer(assert.fail)));
+    assert.equal(await get(named, { headers: { Authorization: `Bearer ${token}` } }), "403 access denied: NO_GRANT");
+    await assert.rejects(agent.begin({ ...other, token }), { reason: "OTHER_SUBJECT" });
     assert.equal(await get(port), "401 access denied: NO_SUBJECT");
     assert.equal(await getWith("lps_short"), "403 access denied: BAD_REQUEST");
     assert.equal(await revoke(), 0);

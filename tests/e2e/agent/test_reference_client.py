@@ -186,6 +186,16 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         await self.assert_revocation_is_enforced()
         self.assertEqual(await sessions, ["REVOKED"])
 
+    async def test_a_token_does_not_replace_the_name_of_another_user(self):
+        token = (await asyncio.to_thread(self.cluster.output, "dev1", "token", self.grant.id)).strip()
+        self.access["token"] = token
+        sessions = await self.open_sessions(1)
+        with self.assertRaisesRegex(lapse_session.Denied, "^OTHER_SUBJECT"):
+            async with self.client.session(**self.access | {"subject": principal("dev2")}, action="read"):
+                self.fail("the session has started")
+        await self.assert_revocation_is_enforced()
+        await sessions
+
     async def test_a_denial_has_the_reason_and_the_message_of_the_agent(self):
         with self.assertRaisesRegex(lapse_session.Denied, "^BAD_REQUEST: token must be lps_"):
             async with self.client.session(token="lps_short", resource="web/reports", action="read"):

@@ -160,6 +160,15 @@ void lapse_guard_set_problem(struct lapse_guard *guard, const char *problem)
     (void)problem;
 }
 
+enum guard_name_member guard_classify_name(struct lapse_guard *guard, const struct lapse_guard_query *query)
+{
+    struct lapse_guard_query unnamed = *query;
+    unnamed.subject = "";
+    const struct fake_grant *grant = find_grant(guard, &unnamed);
+    const bool is_presenter = grant != NULL && strcmp(grant->subject, query->subject) != 0;
+    return is_presenter ? GUARD_NAME_IN_SPIFFE_ID : GUARD_NAME_IN_SUBJECT;
+}
+
 void guard_note_overload(struct lapse_guard *guard, const char *capacity)
 {
     (void)guard;

@@ -7,6 +7,7 @@
  * writes only this thread's counter and the grant's use count (guard_tally.h). With a token, the grant is looked up
  * first, because it identifies the subject, which may be locked. */
 #include "base/check.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/view/guard_refusals.h"
 #include "client/lib/guard/view/guard_view.h"
 #include "client/lib/reserved.h"
@@ -273,6 +274,29 @@ bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query
     if (!decision->permit)
         record_denial(guard, &normalized, now_us, decision);
     return decision->permit;
+}
+
+/* A session has only one presenter, so a third name beside another principal's certificate is denied. */
+static enum guard_name_member classify_name(const struct guard_view *view, struct grant_query *query)
+{
+    const struct guard_entry *entry = guard_cache_find_token(view->cache, query, 0).entry;
+    if (entry == NULL || slice_equal(query->subject, guard_entry_subject(entry)))
+        return GUARD_NAME_IN_SUBJECT;
+    if (slice_equal(query->subject, query->spiffe_id) || slice_equal(query->subject, query->requester))
+        return GUARD_NAME_IS_COVERED;
+    return query->spiffe_id.len == 0 && entry->spiffe_len == 0 ? GUARD_NAME_IN_SPIFFE_ID : GUARD_NAME_IN_SUBJECT;
+}
+
+enum guard_name_member guard_classify_name(struct lapse_guard *guard, const struct lapse_guard_query *query)
+{
+    struct guard_canonical_query normalized;
+    enum guard_name_member member = GUARD_NAME_IN_SUBJECT;
+    guard_read_begin();
+    const struct guard_view *view = guard_view(guard);
+    if (guard_canonicalize_query(view, query, &normalized))
+        member = classify_name(view, &normalized.query);
+    guard_read_end();
+    return member;
 }
 
 void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_query *query, char requester[257])

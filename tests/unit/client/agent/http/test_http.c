@@ -574,7 +574,7 @@ static void take_tokens(void)
 
 #define ASKED_BY_TOKEN "X-Original-URI: /reports/q3\r\nX-Original-Method: GET\r\nAuthorization: "
 
-Test(agent_http, a_token_overrides_any_other_subject_in_the_request)
+Test(agent_http, a_token_identifies_the_subject_also_beside_another_name)
 {
     take_tokens();
     grant_with_token("web/reports/q3");
