@@ -12,7 +12,7 @@
 
 #define READY_MS 60000
 /* The symbol version in client/lib/lapse.map. The structs of a library with another version have other layouts. */
-#define LIBRARY_ABI "LAPSE_5"
+#define LIBRARY_ABI "LAPSE_6"
 
 /* The functions of liblapse that the points use, without their prefix. */
 #define LIBRARY_FUNCTIONS(X)                                                                                           \

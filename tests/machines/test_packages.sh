@@ -92,7 +92,7 @@ apt-get install -q --yes --install-recommends lapse-server lapse-agent liblapse-
 for name in console mcp probe proxy; do lapse "$name" --help | grep "package lapse-$name"; done
 ! lapse proxy 2>error || exit 1
 grep 'package lapse-proxy' error
-apt-get purge -q --yes lapse-agent liblapse-dev liblapse5 >purged
+apt-get purge -q --yes lapse-agent liblapse-dev liblapse6 >purged
 END
 
 # Creates the user who runs ssh and sudo in the tutorial.

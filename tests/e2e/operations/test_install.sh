@@ -34,7 +34,7 @@ diff -u <(echo "$lib/$soname") <(find "$work" -type f -name 'liblapse*')
 include=$(find "$work" -path '*/include/lapse')
 nm -D --defined-only "$lib/liblapse.so" | awk '$3 !~ /^LAPSE_/ {sub(/@.*/, "", $3); print $3}' | sort >"$work/exported"
 grep -rhE '^[a-z][a-z_ *]*\blapse_[a-z_]+\(' "$include" | grep -v '^static' | grep -oE '\blapse_[a-z_]+\(' | tr -d '(' | sort >"$work/declared"
-grep -oE '^ lapse_[a-z_]+' "$source/debian/liblapse5.symbols" | tr -d ' ' | sort >"$work/packaged"
+grep -oE '^ lapse_[a-z_]+' "$source/debian/liblapse6.symbols" | tr -d ' ' | sort >"$work/packaged"
 diff -u "$work/declared" "$work/exported"
 diff -u "$work/packaged" "$work/exported"
 while read -r name; do
