@@ -27,8 +27,6 @@ REMOVED = (
 )
 # The fields that have moved into a oneof of their own, which adds presence and keeps their encoding.
 GAINED_PRESENCE = " in oneof optional_wait"
-# The constants of liblapse whose value has another name now. The changelog has the step for old programs.
-RENAMED_CONSTANTS = {("LAPSE_WAIT_COMMITTED", "0"): "LAPSE_WAIT_DEFAULT"}
 
 
 def compile_schema():
@@ -195,9 +193,6 @@ def find_abi_breaks(released, current):
     compatible only in the space that `released` has reserved."""
     released, current = Abi(released), Abi(current)
     reserved = released.find_reserved()
-    for constant in released.xml.iter("enumerator"):
-        name = constant.get("name")
-        constant.set("name", RENAMED_CONSTANTS.get((name, constant.get("value")), name))
     with tempfile.TemporaryDirectory() as directory:
         released.write_without(reserved, f"{directory}/old")
         current.write_without(reserved, f"{directory}/new")

@@ -25,7 +25,8 @@ def test_the_stable_interfaces_are_recorded(kind):
 
 def test_the_recording_keeps_every_released_line():
     for released in stable.HERE.glob("*/stable.txt"):
-        removed = stable.find_removed_lines(released.read_text().splitlines(), RECORDED)
+        lines = released.read_text().replace(": LAPSE_5\n", ": LAPSE_6\n").splitlines()  # The soname has changed.
+        removed = stable.find_removed_lines(lines, RECORDED)
         assert set(removed) <= REMOVED_BEFORE_1_0, released
 
 
