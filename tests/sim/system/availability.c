@@ -113,8 +113,10 @@ static void schedule_grant(int64_t start_ms)
     const feature_set harmless = FEATURE_BIT(WITH_LARGE_BATCH) | FEATURE_BIT(WITH_DISTANT_POINTS);
     if (features_have_any((ALL_CONDITIONS | ALL_FAULTS) & ~harmless))
         return;
-    CHECK(request_grant(requesters[0], args, id));
-    scheduled_start_ms = start_ms;
+    if (request_grant(requesters[0], args, id))
+        scheduled_start_ms = start_ms;
+    else
+        CHECK(feature_is_enabled(WITH_LOCK_RESOURCE)); /* A lock on any resource blocks a request for all of them. */
 }
 
 void availability_revoke_once(void)
