@@ -214,7 +214,7 @@ system_breaks = {
   'goodbye': [open_access, short_runs, '--with', 'point-stop'],
   'max-stale': ['ms without a lease', exposure_runs, '--with', 'kept-sessions,point-partition,long-outages', '--without', 'point-pause'],
   'put-back': ['G10 ended access does not return', '--with', 'rollback'],
-  'old-voter': ['campaigns as a voter', '--first', '30', '--with', 'restore', '--without', 'rollback'],
+  'old-voter': ['campaigns as a voter', '--with', 'restore,node-kill,snapshots', '--without', 'rollback,transient-points,bursts,many-derived-grants'],
   'restore': [late_permit, '--with', 'restore', '--without', 'rollback'],
   'report-once': [open_access, exposure_runs, '--with', 'stuck-sessions,reported-failures,node-partition,point-reset',
                   '--without', 'point-stop,point-kill,point-replace,point-lock,point-pause'],
