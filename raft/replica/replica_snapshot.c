@@ -39,8 +39,8 @@ static uint64_t due_bytes(const struct replica *replica)
     return share > replica->options.snapshot_bytes ? share : replica->options.snapshot_bytes;
 }
 
-/* Returns true if a restart would replay entries of an earlier feature level. A snapshot then allows a later release to
- * drop that level's rules. */
+/* Returns true if a restart would replay entries of an earlier feature level. After a snapshot, it needs only the rules
+ * of the current level. */
 static bool has_old_entries(const struct replica *replica)
 {
     return store_epoch(replica->store) != 0 && replica->replay_level < store_level(replica->store) &&

@@ -1,5 +1,7 @@
 /* Tests disks that hang, whose jobs neither complete nor fail. */
 
+#include "proto/command/levels.h"
+#include "store/cluster/feature_level.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -72,6 +74,16 @@ static void expect_stable_leader(struct fixture_node *leader)
         fixture_run(leader->fixture, 100);
         expect(read.done == 1 && lapse_is_ok(read.result) && fixture_status(leader).term == term);
     }
+}
+
+Test(replica_disk, a_leader_requests_no_test_writes_at_level_5)
+{
+    struct fixture_node *behind;
+    struct fixture_write write;
+    struct fixture *fixture = hang_leader_during_catch_up(&behind, &write);
+    level_set((struct store *)replica_store(write.node->replica), LEVEL_FIFTH);
+    expect_stable_leader(write.node);
+    fixture_free(fixture);
 }
 
 Test(replica_disk, a_leader_stays_if_the_idle_disk_of_a_lagging_follower_hangs_too)
