@@ -90,8 +90,8 @@ static void add_exposure(struct output_table *table, const void *item, int64_t n
                          *session->resource != '\0' ? session->resource : exposure->scope, NULL);
     add_subjects(table, exposure);
     output_table_strings(table, output_time(exposure->since_ms, now_ms).text, NULL);
-    output_table_cell(table, "%s%s%s", session->description, *session->description == '\0' ? "" : ": ",
-                      exposure->reason);
+    output_table_cell(table, "%s%s%s%s%s", session->description, *session->description == '\0' ? "" : ": ",
+                      exposure->reason, *exposure->presenters == '\0' ? "" : "; presenters: ", exposure->presenters);
     add_remedy(table, exposure, now_ms);
 }
 

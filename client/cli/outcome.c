@@ -16,7 +16,7 @@
 #include "client/cli/supervision.h"
 #include "client/lib/api.h"
 #include "proto/api/error_outcome.h"
-#include "proto/command/exposure_reasons.h"
+#include "proto/command/exposure.h"
 
 #define POLL_INTERVAL_MS 50
 /* Maximum number of enforcement points that a progress report or an error message names. */
@@ -72,10 +72,15 @@ static bool may_be_resolved(const struct lapse_barrier_view *view)
     return is_pending(view);
 }
 
+static bool has_cause(const struct lapse_exposure *exposure, enum exposure_cause cause)
+{
+    return exposure_find_cause((enum exposure_cause)exposure->cause, slice_str(exposure->reason)) == cause;
+}
+
 static bool is_passed_session(const struct lapse_exposure *exposure)
 {
-    return strcmp(exposure->reason, EXPOSURE_REASON_RESTARTING) == 0 ||
-           strcmp(exposure->reason, EXPOSURE_REASON_PRESENTER) == 0;
+    return has_cause(exposure, EXPOSURE_CAUSE_SESSION_HANDOVER) ||
+           has_cause(exposure, EXPOSURE_CAUSE_PRESENTER_HANDOVER);
 }
 
 /* Returns true if each exposure may stem from an agent that was restarting at the time of the command. The cluster
@@ -84,7 +89,7 @@ static bool may_be_restarting(const struct lapse_barrier_view *view)
 {
     for (size_t i = 0; i < view->n_exposures; i++) {
         const struct lapse_exposure *exposure = &view->exposures[i];
-        const bool has_stopped = exposure->confined && strcmp(exposure->reason, EXPOSURE_REASON_STOPPED) == 0;
+        const bool has_stopped = exposure->confined && has_cause(exposure, EXPOSURE_CAUSE_STOPPED);
         if (!(has_stopped || is_passed_session(exposure)) ||
             exposure->since_ms + LIMIT_LEASE_MS_DEFAULT < view->barrier.time_ms)
             return false;
@@ -205,9 +210,9 @@ static void follow_exposures(void *arg, const struct lapse_audit_record *record)
     json_decref(event);
 }
 
-/* Prints the attestations that resolved the barrier's exposures. Only operators and auditors can read those events.
- * Other callers can infer an attestation only from the outcome that the barrier had at first. Returns true if
- * the record of a check-only point was among the exposures. */
+/* Prints the attestations and inferences that resolved the barrier's exposures. Only operators and auditors can read
+ * those events. Other callers can infer an attestation only from the outcome that the barrier had at first. Returns
+ * true if the record of a check-only point was among the exposures. */
 static bool print_attestations(struct cli *cli, const struct lapse_barrier_view *view, FILE *out)
 {
     static const enum lapse_event_type types[] = {LAPSE_EVENT_BARRIER_COMPLETED, LAPSE_EVENT_EXPOSURE_OPENED,
@@ -225,6 +230,8 @@ static bool print_attestations(struct cli *cli, const struct lapse_barrier_view 
     json_object_foreach (exposure_trail_all(search.trail), key, exposure) {
         if (exposure_is_attested(exposure))
             output_escaped(out, "Attested, not verified: %s\n", exposure_describe(exposure, text));
+        else if (exposure_is_inferred(exposure))
+            output_escaped(out, "Inferred, not verified: %s\n", exposure_describe(exposure, text));
     }
     json_decref(search.trail);
     return search.has_check_only;

@@ -9,16 +9,18 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/random.h"
 #include "base/replace_file.h"
 #include "base/sha256.h"
+#include "client/point/machine.h"
 #include "client/point/private_directory.h"
 
 #define ID_BYTES 16
 /* Holds a struct stored_location, as four words. */
 #define NAME_FILE "location"
-/* The number of the host's PID namespace, PROC_PID_INIT_INO in the kernel. */
-#define HOST_PID_NAMESPACE 0xEFFFFFFCu
+/* Holds point_host.replica_id. */
+#define REPLICA_FILE "replica-id"
 #define LINE_SIZE 64
 /* A location's name consists of as much readable text as fits, followed by this many bytes of a hash. */
 #define HASH_BYTES 8
@@ -44,18 +46,34 @@ static lapse_result create_directory_id(const char *path, char id[LINE_SIZE], st
     return replace_file(path, slice_str(id), (struct replace_options){0}, error);
 }
 
-/* Reads or creates the ID. The lock makes processes that start together in a shared directory agree on it. */
-static lapse_result read_directory_id(const char *directory, char id[LINE_SIZE], struct lapse_error *error)
+/* Reads the ID in a file of the directory. Creates a new ID if the directory was last used on another machine, or if it
+ * `is_required` and missing. The lock makes processes that start together in a shared directory agree on it. */
+static lapse_result read_directory_id(const char *directory, const char *file, bool is_required, char id[LINE_SIZE],
+                                      struct lapse_error *error)
 {
-    char path[PATH_MAX];
+    char path[PATH_MAX], record[PATH_MAX];
+    struct point_machine own, recorded;
     lapse_result result = lapse_ok();
-    (void)snprintf(path, sizeof path, "%s/" POINT_LOCATION_ID_FILE, directory);
-    const int lock = private_directory_create(directory) ? file_lock(path, true) : -1;
+    (void)snprintf(path, sizeof path, "%s/%s", directory, file);
+    (void)snprintf(record, sizeof record, "%s/%s.machine", directory, file);
+    /* A lock lasts only until its file is replaced, so each of the two files needs its own. */
+    const int record_lock = private_directory_create(directory) ? file_lock(record, true) : -1;
+    const int lock = record_lock < 0 ? -1 : file_lock(path, true);
     if (lock < 0 || !read_line(path, id))
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot read %s: %s", path, strerror(errno));
-    else if (id[0] == '\0')
+    point_machine_describe(&own);
+    const bool is_replica = point_machine_load(record, &recorded) && point_machine_differs(&recorded, &own);
+    if (lapse_is_ok(result) && is_replica)
+        log_warn(
+            "the state directory comes from another machine, so this point does not resolve that machine's exposures",
+            LOG_STR("directory", directory), LOG_STR("recorded_addresses", recorded.addresses),
+            LOG_STR("addresses", own.addresses));
+    if (lapse_is_ok(result) && (is_replica || (is_required && id[0] == '\0')))
         result = create_directory_id(path, id, error);
+    if (lapse_is_ok(result))
+        result = point_machine_save(record, &recorded, &own, error);
     file_unlock(lock);
+    file_unlock(record_lock);
     return result;
 }
 
@@ -64,6 +82,13 @@ void point_host_read(struct point_host *host)
     *host = (struct point_host){.name = ""};
     CHECK(gethostname(host->name, sizeof host->name) == 0);
     (void)read_line("/etc/machine-id", host->machine_id); /* Many containers have no machine ID. */
+}
+
+lapse_result point_host_read_replica(struct point_host *host, const char *directory, struct lapse_error *error)
+{
+    _Static_assert(sizeof host->replica_id == LINE_SIZE, "the ID is one line");
+    return directory[0] == '\0' ? lapse_ok()
+                                : read_directory_id(directory, REPLICA_FILE, false, host->replica_id, error);
 }
 
 static void write_name(const struct point_host *host, const char *directory, const char *directory_id,
@@ -87,7 +112,7 @@ static void write_name(const struct point_host *host, const char *directory, con
 
 void point_location_on(const struct point_host *host, const char *detail, char name[POINT_LOCATION_SIZE])
 {
-    write_name(host, "", "", detail, name);
+    write_name(host, "", host->replica_id, detail, name);
 }
 
 lapse_result point_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
@@ -95,7 +120,9 @@ lapse_result point_location(const char *directory, const char *detail, char name
 {
     char directory_id[LINE_SIZE] = "";
     struct point_host host;
-    lapse_result result = directory[0] == '\0' ? lapse_ok() : read_directory_id(directory, directory_id, error);
+    lapse_result result = directory[0] == '\0'
+                              ? lapse_ok()
+                              : read_directory_id(directory, POINT_LOCATION_ID_FILE, true, directory_id, error);
     if (!lapse_is_ok(result))
         return result;
     point_host_read(&host);
@@ -183,7 +210,7 @@ bool point_directory_has_location(const char *directory, const char *name)
 
 void point_machine_id(char id[POINT_MACHINE_ID_SIZE])
 {
-    if (point_namespace("pid") != HOST_PID_NAMESPACE || !read_line("/etc/machine-id", id))
+    if (point_is_in_container() || !read_line("/etc/machine-id", id))
         id[0] = '\0';
 }
 

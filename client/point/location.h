@@ -18,19 +18,24 @@
 struct point_host {
     char name[HOST_NAME_MAX + 1];
     char machine_id[64]; /* The first line of /etc/machine-id, or "". */
+    char replica_id[64]; /* A random ID if the host is a replica of another machine, or "". */
 };
-/* Describes this host. */
+/* Describes this host, without a `replica_id`. */
 void point_host_read(struct point_host *host);
-/* Writes the name that point_location returns on `host` without a directory. */
+/* Sets `replica_id` from the state directory, which may be "". The ID changes whenever the directory was last used on
+ * another machine (machine.h). Fails with UNAVAILABLE if the directory cannot be read or written. */
+lapse_result point_host_read_replica(struct point_host *host, const char *directory,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
+/* Writes a location name for a scan that needs no files. */
 void point_location_on(const struct point_host *host, const char *detail, char name[POINT_LOCATION_SIZE]);
 
 /* Writes a location name for lapse_guard_location. Two processes get the same name only if they have the same host
  * name, machine ID, directory and `detail`.
  *
- * `directory` holds the files by which a scan finds earlier work, or is "" if the scan needs no files. The function
- * creates the directory and a file with a random ID in it, so a directory that was emptied becomes another location.
- * `detail` is any other text on which the scan depends, or "". Fails with UNAVAILABLE if the file cannot be read or
- * written. */
+ * `directory` holds the files by which a scan finds earlier work, or is "" if there is none. The function creates the
+ * directory and a file with a random ID in it, so a directory that was emptied becomes another location. It replaces
+ * that ID if the directory was last used on another machine (machine.h). `detail` is any other text on which the scan
+ * depends, or "". Fails with UNAVAILABLE if the file cannot be read or written. */
 lapse_result point_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
                             struct lapse_error *error) LAPSE_MUST_USE;
 /* Like point_location, for a scan that verifies earlier work from the files in `directory` alone. The name is stored in

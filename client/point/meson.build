@@ -8,6 +8,7 @@ point_dep = declare_dependency(dependencies: point_deps, link_with: static_libra
     'file_owner.c',
     'history_file.c',
     'location.c',
+    'machine.c',
     'metrics.c',
     'metrics_port.c',
     'point.c',

@@ -1,8 +1,22 @@
 #include "proto/command/exposure.h"
 
 #include "base/check.h"
+#include "proto/command/exposure_reasons.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+
+enum exposure_cause exposure_find_cause(enum exposure_cause cause, struct slice reason)
+{
+    if (cause != EXPOSURE_CAUSE_UNSPECIFIED)
+        return cause;
+    if (slice_equal(reason, slice_str(EXPOSURE_REASON_STOPPED)))
+        return EXPOSURE_CAUSE_STOPPED;
+    if (slice_equal(reason, slice_str(EXPOSURE_REASON_RESTARTING)))
+        return EXPOSURE_CAUSE_SESSION_HANDOVER;
+    if (slice_equal(reason, slice_str(EXPOSURE_REASON_PRESENTER)))
+        return EXPOSURE_CAUSE_PRESENTER_HANDOVER;
+    return EXPOSURE_CAUSE_UNSPECIFIED;
+}
 
 bool location_next(struct slice *locations, struct slice *pattern, struct slice *name)
 {
@@ -54,8 +68,8 @@ bool scope_covers(struct slice scope, struct slice inner)
 void exposure_put_summary(struct wire_writer *out, uint32_t number, const struct exposure *exposure)
 {
     struct exposure summary = *exposure;
-    summary.grants = summary.locations = (struct slice){0};
-    summary.process = (struct random_id){{0}};
+    summary.grants = summary.locations = summary.presenters = (struct slice){0};
+    summary.process = summary.boot_id = (struct random_id){{0}};
     exposure_put(out, number, &summary);
 }
 
@@ -69,6 +83,14 @@ lapse_result locations_validate(struct slice locations, struct slice scope, stru
                               "locations: each line must consist of one of the scope's patterns, a space and a name");
         result = printable_validate(name, LIMIT_LOCATION_NAME, "location", error);
     }
+    return result;
+}
+
+lapse_result presenter_list_validate(struct slice presenters, struct lapse_error *error)
+{
+    lapse_result result = length_validate(presenters, LIMIT_PRESENTER_BYTES, "presenters", error);
+    for (struct slice name; lapse_is_ok(result) && scope_next(&presenters, &name);)
+        result = principal_validate(name, "presenters", error);
     return result;
 }
 
@@ -105,7 +127,7 @@ lapse_result exposure_report_decode(struct slice bytes, struct exposure_report *
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "exposures: a field is unknown, missing, out of order or too long; see "
                           "lapse.v1.ExposureReport");
-    lapse_result result = lapse_ok();
+    lapse_result result = presenter_list_validate(report.presenters, error);
     for (struct slice rest = report.sessions; lapse_is_ok(result) && unverified_session_next(&rest, &session);)
         result = validate_session(&session, error);
     if (lapse_is_ok(result))

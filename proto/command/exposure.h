@@ -19,6 +19,8 @@
 #define LIMIT_LOCATIONS (6u * 1024)
 /* Maximum length of the name of a location, such as a host or database where an enforcement point's sessions run. */
 #define LIMIT_LOCATION_NAME 256u
+/* Maximum total length of the presenters that an enforcement point lists (ExposureReport.presenters). */
+#define LIMIT_PRESENTER_BYTES (2u * 1024)
 /* Lowest value for `max_work_ms`, the time for which work can continue after its enforcement point lost control of
  * it. */
 #define LIMIT_MAX_WORK_MS_MIN 1000u
@@ -49,8 +51,25 @@ enum exposure_kind {
     EXPOSURE_CHECK_ONLY = 8
 };
 
+/* lapse.v1.ExposureCause. */
+enum exposure_cause {
+    EXPOSURE_CAUSE_UNSPECIFIED = 0,
+    EXPOSURE_CAUSE_NOT_TERMINATED = 1,
+    EXPOSURE_CAUSE_SESSION_HANDOVER = 2,
+    EXPOSURE_CAUSE_PRESENTER_HANDOVER = 3,
+    EXPOSURE_CAUSE_STOPPED = 4,
+    EXPOSURE_CAUSE_LEASE_EXPIRED = 5,
+    EXPOSURE_CAUSE_FENCED = 6
+};
+
 /* lapse.v1.Resolution. */
-enum resolution { RESOLUTION_VERIFIED = 1, RESOLUTION_ATTESTED = 2, RESOLUTION_MAX_WORK = 3, RESOLUTION_REPLACED = 4 };
+enum resolution {
+    RESOLUTION_VERIFIED = 1,
+    RESOLUTION_ATTESTED = 2,
+    RESOLUTION_MAX_WORK = 3,
+    RESOLUTION_REPLACED = 4,
+    RESOLUTION_INFERRED = 5
+};
 
 /* lapse.v1.Outcome. */
 enum outcome { OUTCOME_PENDING = 0, OUTCOME_ENFORCED = 1, OUTCOME_NOT_ENDED = 2, OUTCOME_FAILED = 3 };
@@ -67,6 +86,7 @@ struct unverified_session {
     struct slice subject, resource, presenter, requester, login_key, token_login_key, description, reason;
     int64_t since_ms;
     bool abandoned;
+    enum exposure_cause cause;
     uint32_t n_grants; /* Set by the decoder. */
 };
 
@@ -89,6 +109,10 @@ struct exposure {
     bool grants_dropped;
     bool confined;
     uint64_t after_revision;
+    enum exposure_cause cause;
+    struct slice presenters; /* Iterate with scope_next(). */
+    bool lists_presenters;
+    struct random_id boot_id;
     uint32_t n_grants; /* Set by the decoder. */
 };
 
@@ -98,6 +122,8 @@ struct exposure_report {
     bool truncated;
     struct slice open_grants; /* Encoded; iterate with exposed_grant_next(). */
     uint64_t after_revision;
+    struct slice presenters; /* Iterate with scope_next(). */
+    bool presenters_truncated;
     uint32_t n_sessions, n_open_grants; /* Set by the decoder. */
 };
 
@@ -144,6 +170,10 @@ static inline enum outcome exposure_outcome(enum exposure_kind kind)
     return has_failed ? OUTCOME_FAILED : OUTCOME_NOT_ENDED;
 }
 
+/* Returns the cause of an exposure with these members. An exposure that was reported below feature level 7 has no
+ * `cause`, so its `reason` is compared with the strings in exposure_reasons.h. */
+enum exposure_cause exposure_find_cause(enum exposure_cause cause, struct slice reason);
+
 /* Removes the first line from `locations` and splits it. Returns false if no line is left. */
 bool location_next(struct slice *locations, struct slice *pattern, struct slice *name);
 /* Appends a line to a list of locations. Returns false if the buffer is full. */
@@ -154,10 +184,12 @@ bool locations_overlap(struct slice a, struct slice b);
 bool scope_append(struct buf *scope, struct slice pattern) LAPSE_MUST_USE;
 /* Returns true if each pattern of `inner` is covered by a pattern of `scope`. */
 bool scope_covers(struct slice scope, struct slice inner);
-/* Writes an exposure without its grants, locations and process. */
+/* Writes an exposure without its grants, locations, process, presenters and boot ID. */
 void exposure_put_summary(struct wire_writer *out, uint32_t number, const struct exposure *exposure);
 /* Checks that each line of `locations` has a pattern of `scope` and a name. Fails with INVALID_ARGUMENT. */
 lapse_result locations_validate(struct slice locations, struct slice scope, struct lapse_error *error) LAPSE_MUST_USE;
+/* Checks a list of presenters, as in ExposureReport.presenters. Fails with INVALID_ARGUMENT. */
+lapse_result presenter_list_validate(struct slice presenters, struct lapse_error *error) LAPSE_MUST_USE;
 /* The number of the field lapse.v1.Registration.locations. nanopb ignores that field, and generates no tag for it. */
 #define REGISTRATION_LOCATIONS_TAG 15
 

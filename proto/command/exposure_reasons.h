@@ -1,5 +1,5 @@
-/* The reasons of the exposures that a restart of the agent opens. Commands wait briefly for their resolution. The
- * strings are a part of the replicated state, so they must not change. */
+/* The reasons of the exposures that a restart of the agent opens. Below feature level 7, these strings take the place
+ * of Exposure.cause, so they must not change. Only exposure_find_cause() compares them. */
 #ifndef LAPSE_PROTO_COMMAND_EXPOSURE_REASONS_H
 #define LAPSE_PROTO_COMMAND_EXPOSURE_REASONS_H
 

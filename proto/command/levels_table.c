@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "proto/command/command.h"
 #include "proto/command/levels.h"
+#include "proto/model.h"
 
 #define LEVEL_NEWEST LEVEL_SEVENTH
 
@@ -18,6 +19,11 @@
 /* The levels of the fields that FIRST_LEVEL_FIELDS does not count. */
 const struct level_field level_fields[] = {
     GRANT_ATTRIBUTE_LEVELS(ATTRIBUTE) /* Add fields here. */
+    {&layout_disk_register_point_command, DISK_REGISTER_POINT_COMMAND_LISTS_PRESENTERS, LEVEL_SEVENTH},
+    {&layout_disk_register_point_command, DISK_REGISTER_POINT_COMMAND_BOOT_ID, LEVEL_SEVENTH},
+    {&layout_unverified_session, FIELD_UNVERIFIED_SESSION_CAUSE, LEVEL_SEVENTH},
+    {&layout_exposure_report, FIELD_EXPOSURE_REPORT_PRESENTERS, LEVEL_SEVENTH},
+    {&layout_exposure_report, FIELD_EXPOSURE_REPORT_PRESENTERS_TRUNCATED, LEVEL_SEVENTH},
     {NULL, 0, 0},
 };
 

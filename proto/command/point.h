@@ -37,6 +37,10 @@ struct point {
     struct slice locations; /* `locations`, `max_work_ms` and `max_stale_ms` are as in lapse.v1.Registration. */
     uint32_t max_work_ms, max_stale_ms;
     bool confined; /* The point's work cannot outlive its container. */
+    /* These three members are as in lapse.v1.Exposure, and appear in no event of the point. */
+    struct slice presenters;
+    bool lists_presenters;
+    struct random_id boot_id;
 };
 
 /* Returns true for the placeholder that a restore registers. It represents all points of earlier epochs that the backup

@@ -392,29 +392,50 @@ bool selection_overlaps_window(const struct exposure_selection *selection, struc
     return low > 0 && period_overlaps(search->periods[low - 1], window);
 }
 
-/* --- Bearer tokens ------------------------------------------------------------------------------------------------ */
+/* --- Unbound grants ----------------------------------------------------------------------------------------------- */
 
-struct token_search {
+struct unbound_search {
     struct exposure_search *search;
     struct exposure_window window;
+    bool needs_token; /* Ignore the grants without a token. */
+    bool has_removed; /* A removed grant overlaps the window. */
 };
 
-/* Returns false if any client can present the grant's token within the window, or if the budget is spent. */
-static bool has_no_bearer_token(void *arg, uint32_t slot)
+/* Returns false if a client with any SPIFFE ID can use the grant within the window, or if the budget is spent. */
+static bool skip_unless_unbound(void *arg, uint32_t slot)
 {
-    const struct token_search *tokens = arg;
-    const struct store *store = tokens->search->selection->store;
+    const struct unbound_search *unbound = arg;
+    const struct store *store = unbound->search->selection->store;
     struct grant grant;
     slot_read(store, slot, &grant);
-    return spend_budget(tokens->search, COST_GRANT) &&
-           (grant.token_sha256.len == 0 || grant.binding.spiffe_id.len > 0 ||
-            !period_overlaps(period_of_grant(store, slot), tokens->window));
+    return spend_budget(unbound->search, COST_GRANT) &&
+           ((unbound->needs_token && grant.token_sha256.len == 0) || grant.binding.spiffe_id.len > 0 ||
+            !period_overlaps(period_of_grant(store, slot), unbound->window));
+}
+
+static void note_removed_period(void *arg, struct grant_period period)
+{
+    struct unbound_search *unbound = arg;
+    unbound->has_removed |= period_overlaps(period, unbound->window);
 }
 
 bool selection_finds_bearer_token(const struct exposure_selection *selection, struct slice scope,
                                   struct exposure_window window)
 {
-    struct token_search tokens = {selection->search, window};
-    tokens.search->selection = selection;
-    return !index_visit_scope(selection->store, scope, tokens.search->limit, has_no_bearer_token, &tokens);
+    struct unbound_search unbound = {selection->search, window, .needs_token = true};
+    unbound.search->selection = selection;
+    return !index_visit_scope(selection->store, scope, unbound.search->limit, skip_unless_unbound, &unbound);
+}
+
+bool selection_finds_unbound_grant(const struct exposure_selection *selection, struct slice scope,
+                                   struct exposure_window window)
+{
+    const struct store *store = selection->store;
+    struct unbound_search unbound = {selection->search, window};
+    unbound.search->selection = selection;
+    if (!index_visit_scope(store, scope, unbound.search->limit, skip_unless_unbound, &unbound))
+        return true;
+    for (struct slice pattern; !unbound.has_removed && scope_next(&scope, &pattern);)
+        (void)summary_visit(store, grant_key(KEY_ANY, slice_str("")), pattern, note_removed_period, &unbound);
+    return unbound.has_removed;
 }

@@ -17,5 +17,9 @@ bool selection_overlaps_window(const struct exposure_selection *selection, struc
  * limit of selection_overlaps_window(), and also returns true if it reaches that limit. */
 bool selection_finds_bearer_token(const struct exposure_selection *selection, struct slice scope,
                                   struct exposure_window window);
+/* Like selection_finds_bearer_token(), but for any grant that is not bound to a SPIFFE ID. A removed grant counts as
+ * such a grant, because the summary does not record the absence of a binding. */
+bool selection_finds_unbound_grant(const struct exposure_selection *selection, struct slice scope,
+                                   struct exposure_window window);
 
 #endif

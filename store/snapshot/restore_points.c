@@ -30,13 +30,15 @@ static bool point_valid(const struct disk_point *point)
         point->grace_ms > LIMIT_GRACE_MS_MAX || point->ends > TERMINATION_CANCEL_ONLY ||
         point->max_work_ms > LIMIT_MAX_WORK_MS_MAX || point->max_stale_ms > LIMIT_MAX_STALE_MS ||
         !lapse_is_ok(locations_validate(point->locations, point->scope, NULL)) ||
+        !lapse_is_ok(presenter_list_validate(point->presenters, NULL)) ||
         !lapse_is_ok(point_address_validate(point->address, NULL)))
         return false;
     uint64_t use_times = point->use_through_ms | point->use_lost_ms | point->use_paid_ms;
     if (use_times > U48_MAX || (point->use_sequence == 0 && (use_times != 0 || point->use_complete)))
         return false;
     if (point->state == POINT_DEREGISTERED)
-        return point->principal.len == 0 && point->scope.len == 0 && point->address.len == 0 && point->level == 0;
+        return point->principal.len == 0 && point->scope.len == 0 && point->address.len == 0 && point->level == 0 &&
+               point->presenters.len == 0;
     return lapse_is_ok(principal_validate(point->principal, "principal", NULL)) && point->scope.len > 0 &&
            lapse_is_ok(scope_validate(point->scope, NULL));
 }
@@ -57,6 +59,9 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .max_work_ms = point->max_work_ms,
         .max_stale_ms = point->max_stale_ms,
         .confined = point->confined,
+        .presenters = strings_intern(&store->strings, point->presenters),
+        .lists_presenters = point->lists_presenters,
+        .boot_id = point->boot_id,
         .supervised_units = point->supervised_units,
         .process = point->process,
         .synchronizing = point->synchronizing,

@@ -314,6 +314,13 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
         digest_put(&message, &item->confined, sizeof item->confined);
     if (item->supervised_units != 0)
         digest_put(&message, &item->supervised_units, sizeof item->supervised_units);
+    if (item->lists_presenters || item->presenters != 0 || !random_id_is_zero(&item->boot_id)) {
+        const struct slice presenters = string_at(chunks, item->presenters);
+        const uint64_t hash = XXH3_64bits(presenters.data, presenters.len);
+        digest_put(&message, &item->lists_presenters, sizeof item->lists_presenters);
+        digest_put(&message, &hash, sizeof hash);
+        digest_put(&message, item->boot_id.bytes, sizeof item->boot_id.bytes);
+    }
     return digest_of_message(DIGEST_POINT, &message);
 }
 
@@ -333,6 +340,9 @@ void point_read(const struct point_item *item, uint8_t *const *chunks, struct po
         .max_work_ms = item->max_work_ms,
         .max_stale_ms = item->max_stale_ms,
         .confined = item->confined,
+        .presenters = string_at(chunks, item->presenters),
+        .lists_presenters = item->lists_presenters,
+        .boot_id = item->boot_id,
         .fenced = item->state == POINT_FENCED,
         .synchronizing = item->synchronizing,
         .activation_revision = u48_get(item->activation_revision),

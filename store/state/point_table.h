@@ -52,13 +52,14 @@ struct point_item {
     struct u48 activation_revision; /* This member and the next are as in struct point. */
     bool synchronizing;
     bool confined;
+    bool lists_presenters; /* This member, `boot_id` and `presenters` are as in lapse.v1.Exposure. */
     uint32_t lease_ms, grace_ms, max_work_ms, max_stale_ms;
     uint32_t supervised_units; /* As in lapse.v1.Registration. */
-    struct random_id process;
+    struct random_id process, boot_id;
     uint64_t report_version; /* Version of its last committed ExposureReport, or 0. */
     uint32_t level;          /* The highest supported feature level; 0 in POINT_DEREGISTERED. */
     string_id id;
-    string_id principal, scope, address, locations; /* These four strings are 0 in POINT_DEREGISTERED. */
+    string_id principal, scope, address, locations, presenters; /* These five strings are 0 in POINT_DEREGISTERED. */
     struct point_use use;
 };
 

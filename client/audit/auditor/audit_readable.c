@@ -13,7 +13,11 @@ static const struct addition {
     {"lapse.v1.EventType", "EVENT_POINT_ACTIVATED"},
     {"lapse.v1.EventType", "EVENT_VERIFICATION_STARTED"},
     {"lapse.v1.Exposure", "after_revision"},
+    {"lapse.v1.Exposure", "boot_id"},
+    {"lapse.v1.Exposure", "cause"},
     {"lapse.v1.Exposure", "confined"},
+    {"lapse.v1.Exposure", "lists_presenters"},
+    {"lapse.v1.Exposure", "presenters"},
     {"lapse.v1.Issuer", "authorization_parameters"},
     {"lapse.v1.Point", "activation_revision"},
     {"lapse.v1.Point", "can_serve"},
@@ -24,6 +28,8 @@ static const struct addition {
     {"lapse.v1.Point", "problem"},
     {"lapse.v1.Point", "state"},
     {"lapse.v1.Point", "synchronizing"},
+    {"lapse.v1.Resolution", "RESOLUTION_INFERRED"},
+    {"lapse.v1.UnverifiedSession", "cause"},
 };
 
 static bool is_addition(struct slice type, struct slice name)

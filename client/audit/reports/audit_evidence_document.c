@@ -152,15 +152,20 @@ static const char *describe_termination(const json_t *exposure, char out[TERMINA
 {
     char clock[AUDIT_CLOCK_SIZE];
     const int64_t resolved_ms = audit_number(exposure, "resolved_ms");
-    const bool is_scan = strstr(audit_text(exposure, "resolution_reason"), "scan") != NULL;
     if (resolved_ms == 0)
         snprintf(out, TERMINATION_SIZE, "terminated, but these records do not show whether verified or attested");
     else
         snprintf(out, TERMINATION_SIZE, "terminated no later than %s, %s", audit_clock(resolved_ms, clock),
-                 exposure_is_attested(exposure) ? "attested"
-                 : is_scan                      ? "verified by a scan"
-                                                : "verified by the enforcement point");
+                 exposure_is_attested(exposure)   ? "attested"
+                 : exposure_is_inferred(exposure) ? "inferred from a reboot"
+                                                  : "verified by the enforcement point");
     return out;
+}
+
+/* Returns a higher number for a resolution with weaker evidence. */
+static int rank_weakness(const json_t *exposure)
+{
+    return exposure_is_attested(exposure) ? 2 : exposure_is_inferred(exposure);
 }
 
 /* Checks the sessions, and counts those that outlived the grant, which is an auditor's first concern. */
@@ -179,8 +184,7 @@ static void check_sessions(struct checks *checks, const struct grant_evidence *e
         open += audit_number(session, "ended_ms") == 0 && termination == NULL;
         resolved += termination != NULL;
         /* Of all these sessions, show the one with the weakest evidence of termination. */
-        if (termination != NULL &&
-            (selected == NULL || exposure_is_attested(termination) > exposure_is_attested(selected)))
+        if (termination != NULL && (selected == NULL || rank_weakness(termination) > rank_weakness(selected)))
             selected = termination;
         late += session_end_late_ms(evidence->leases, session, ended_ms) != 0;
         allowed_ms = may_ms > allowed_ms ? may_ms : allowed_ms;

@@ -33,6 +33,11 @@ bool exposure_is_attested(const json_t *exposure)
            audit_equals(exposure, "resolution", "RESOLUTION_MAX_WORK");
 }
 
+bool exposure_is_inferred(const json_t *exposure)
+{
+    return audit_equals(exposure, "resolution", "RESOLUTION_INFERRED");
+}
+
 const char *exposure_describe(const json_t *exposure, char out[EXPOSURE_TEXT_SIZE])
 {
     const bool is_open = audit_member(exposure, "resolution") == NULL;
@@ -44,6 +49,8 @@ const char *exposure_describe(const json_t *exposure, char out[EXPOSURE_TEXT_SIZ
         state = "was attested automatically";
     } else if (audit_equals(exposure, "resolution", "RESOLUTION_VERIFIED")) {
         state = "was resolved by evidence";
+    } else if (exposure_is_inferred(exposure)) {
+        state = "was resolved by inference";
     } else if (audit_equals(exposure, "resolution", "RESOLUTION_REPLACED")) {
         state = "was replaced";
     }

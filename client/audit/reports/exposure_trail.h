@@ -22,6 +22,8 @@ struct exposed_access {
 bool exposure_concerns(const json_t *exposure, const struct exposed_access *access);
 /* Returns true if an operator's attestation, or the expiry of `max-work-ms`, has resolved the exposure. */
 bool exposure_is_attested(const json_t *exposure);
+/* Returns true if the exposure was resolved on the assumption that its machine has rebooted. */
+bool exposure_is_inferred(const json_t *exposure);
 #define EXPOSURE_TEXT_SIZE 1024
 /* Writes one line about an exposure: its cause if it is open, otherwise how it was resolved. Returns `out`. */
 const char *exposure_describe(const json_t *exposure, char out[EXPOSURE_TEXT_SIZE]);

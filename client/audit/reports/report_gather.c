@@ -355,6 +355,8 @@ static void handle_exposure(struct report *report, const json_t *event)
             json_array_append(report->attestations, exposure);
     } else if (audit_equals(exposure, "resolution", "RESOLUTION_VERIFIED")) {
         count_event(report, event, "exposures_verified");
+    } else if (exposure_is_inferred(exposure)) {
+        count_event(report, event, "exposures_inferred");
     }
     json_decref(exposure);
 }

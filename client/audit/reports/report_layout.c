@@ -58,9 +58,11 @@ static void add_exposures(struct layout *layout, const json_t *document)
     size_t i;
     json_t *item;
     layout_add(layout, BLOCK_SECTION, "Exposures");
-    layout_add(layout, BLOCK_PARAGRAPH, "%" PRId64 " open, %" PRId64 " resolved by evidence, %" PRId64 " attested",
-               audit_number(document, "exposures.count"), audit_number(document, "counts.exposures_verified"),
-               audit_number(document, "counts.exposures_attested"));
+    layout_add(
+        layout, BLOCK_PARAGRAPH,
+        "%" PRId64 " open, %" PRId64 " resolved by evidence, %" PRId64 " attested, %" PRId64 " inferred from a reboot",
+        audit_number(document, "exposures.count"), audit_number(document, "counts.exposures_verified"),
+        audit_number(document, "counts.exposures_attested"), audit_number(document, "counts.exposures_inferred"));
     layout_begin(layout, BLOCK_LIST);
     for (size_t list = 0; list < ARRAY_LEN(lists); list++)
         json_array_foreach (audit_member(document, lists[list]), i, item)

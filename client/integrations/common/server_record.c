@@ -52,6 +52,9 @@ void server_record_load(struct server_record *record, const char *state_director
     if (state_directory[0] == '\0' || !private_directory_create(state_directory))
         return;
     format_path(state_directory, database, address, record->path);
+    struct lapse_error error;
+    if (!lapse_is_ok(point_host_read_replica(&record->host, state_directory, &error)))
+        log_warn("cannot record the machine in the state directory", LOG_STR("error", error.message));
     const struct writer own = describe_writer();
     json_t *json = json_load_file(record->path, 0, NULL);
     if (json_unpack(json, RECORD_FORMAT, "server", &server, "label", &label, "has_moved", &has_moved, "host", &host,

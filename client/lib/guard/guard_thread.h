@@ -15,6 +15,8 @@ struct guard_traits {
     bool starts_sessions;      /* A session can follow a use even if the point registers with LAPSE_TERMINATION_NONE. */
     bool defers_registration;  /* The guard stays in the state STARTING until guard_register is called. */
     bool never_adopts;         /* A scan terminates all sessions that it finds, so it needs no lifted locks. */
+    bool lists_presenters; /* The program calls guard_list_presenter before it starts a session of another subject. */
+    struct lapse_bytes boot_id; /* As in lapse.v1.Registration. It is copied. */
     /* The state to inherit, or NULL (guard_handover.h). It requires `defers_registration`, and is copied. */
     const struct handover_guard *predecessor;
 };
@@ -58,6 +60,10 @@ enum guard_name_member {
 /* Returns how to check a query with a token so that locks apply to the name in `query->subject`, and so that this name
  * satisfies no binding. Any thread may call this function. */
 enum guard_name_member guard_classify_name(struct lapse_guard *guard, const struct lapse_guard_query *query);
+/* Lets the cluster record the query's SPIFFE ID if a grant of another subject allows the query, and waits for that
+ * commit (docs/design/exposures.md, rule E10). Returns false if the session cannot start yet. With a `timeout_ms` of 0,
+ * it does not wait, and a callback may call it. */
+bool guard_list_presenter(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms);
 /* Keeps this guard from exhausting the session's grant until the session is closed, even if it is not the session of
  * the last use. Any thread may call this function. */
 void guard_session_retain_grant(struct lapse_guard_session *session);

@@ -289,6 +289,36 @@ def test_G5_a_restarting_agent_reports_a_presenter_once_and_fails_no_unrelated_o
         assert not is_closed(bystander)
 
 
+def test_G5_only_the_lock_of_a_presenter_fails_at_a_killed_agent(cluster):
+    def lock(name, code):
+        cluster.lapse("operator", "lock", "subject", name, "--reason", "key stolen", "--yes", code=code)
+
+    with Program(cluster, lease_ms=2000) as site:
+        workload, user = f"spiffe://partner.example/{site.name}", f"{spiffe_id('oncall')}-{site.name}"
+        grant = site.grant()
+        site.open(grant)
+        assert site.try_open(grant, site.connect(), spiffe_id=f"{workload}/denied", action="drop")[0] != "ALLOWS"
+        clients = [site.open(grant, spiffe_id=name) for name in (user, workload)]
+        site.agent.stop(signal.SIGKILL)
+        lock(workload, 7)
+        lock(user, 7)
+        lock(f"{workload}/denied", 0)
+        assert f"presenters: user:oncall-{site.name} {workload}" in cluster.output("operator", "exposures")
+        assert not any(map(is_closed, clients))
+
+
+def test_G5_the_first_check_of_a_presenter_waits_until_the_cluster_has_recorded_it(cluster):
+    with WebProxy(cluster) as site, concurrent.futures.ThreadPoolExecutor() as pool:
+        grant, known, new = site.grant(), "spiffe://partner.example/known", "spiffe://partner.example/new"
+        site.open(grant, spiffe_id=known)
+        site.link.forwards.clear()
+        assert site.try_open(grant, site.connect(), spiffe_id=known)[0] == "ALLOWS"
+        check = pool.submit(site.try_open, grant, site.connect(), spiffe_id=new)
+        assert not concurrent.futures.wait([check], timeout=0.3).done
+        site.link.heal()
+        assert check.result()[0] == "ALLOWS"
+
+
 def test_G5_the_session_of_another_presenter_is_closed_if_it_cannot_be_reported(cluster):
     with WebProxy(cluster) as site:
         grant = site.grant()

@@ -267,7 +267,7 @@ class Exposures(unittest.TestCase):
         # Use a separate cluster, because the report would include other tests' exposures.
         self.cluster = self.enterContext(Cluster(settings=LONG_LEASES))
         for name, standing, how in (
-            ("scanned", "PRESENT", "verified by a scan"),
+            ("scanned", "PRESENT", "verified by the enforcement point"),
             ("destroyed", "ATTESTED", "attested"),
         ):
             grant = self.cluster.request_active(resource=f"{name}/db")

@@ -322,3 +322,9 @@ struct lapse_guard_session *guard_session_restore(struct lapse_guard *guard, con
     (void)guard, (void)saved, (void)data;
     abort();
 }
+
+bool guard_list_presenter(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms)
+{
+    (void)guard, (void)query, (void)timeout_ms;
+    return true;
+}

@@ -32,6 +32,7 @@ void add_point(struct store *store, const char *id, uint64_t instance, const cha
 {
     struct command command = fixture_register(id, instance, scope);
     command.register_point.ends = TERMINATION_WHILE_RUNNING;
+    command.register_point.lists_presenters = store_level(store) >= LEVEL_SEVENTH;
     must_apply(store, command);
 }
 

@@ -3,6 +3,7 @@ unit_programs += {
     'admin_roles_fixture.c',
     'cluster/test_cluster_time.c',
     'enforcement/test_barriers.c',
+    'enforcement/test_exposure_presenters.c',
     'enforcement/test_exposure_selectors.c',
     'enforcement/test_exposure_windows.c',
     'enforcement/test_exposures.c',

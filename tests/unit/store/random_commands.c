@@ -221,11 +221,14 @@ static void report_exposures(struct random_commands *world, struct command *comm
         sessions[i].subject = random_chance(world, 80) ? random_person(world) : (struct slice){0};
         sessions[i].resource = PICK(world, resources);
         sessions[i].abandoned = random_chance(world, 10);
+        sessions[i].cause = (enum exposure_cause)(grant % (EXPOSURE_CAUSE_PRESENTER_HANDOVER + 1));
     }
     struct exposure_report report = {.version = recent_revision(world)};
     report.revision = recent_revision(world);
     report.scan_revision = random_chance(world, 50) ? report.revision : 0;
     report.truncated = random_chance(world, 10);
+    report.presenters = slice_str(report.version % 3 == 0 ? "user:dev1 spiffe://a/ingress" : "");
+    report.presenters_truncated = report.version % 7 == 0;
     *command = fixture_report(some_instance(world), report, sessions, n);
 }
 
@@ -258,6 +261,8 @@ static void about_point(struct random_commands *world, struct command *command)
         command->register_point.synchronizing = world->n_instances % 3 == 0;
         command->register_point.confined = world->n_instances % 6 == 0;
         command->register_point.supervised_units = world->n_instances % 5;
+        command->register_point.lists_presenters = world->n_instances % 2 == 0;
+        command->register_point.boot_id = fixture_random_id(world->n_instances % 3);
         command->register_point.process = fixture_random_id(random_pick(world, 3));
         command->register_point.max_work_ms = random_chance(world, 30) ? LIMIT_MAX_WORK_MS_MIN : 0;
         command->register_point.max_stale_ms =

@@ -46,6 +46,7 @@ const RESOLUTIONS = {
   RESOLUTION_ATTESTED: 'Attested',
   RESOLUTION_MAX_WORK: 'Attested by time limit',
   RESOLUTION_REPLACED: 'Replaced',
+  RESOLUTION_INFERRED: 'Inferred from a reboot',
 };
 
 /** Returns {response, error} for the exposures that `request` selects. Sends no request unless `isWanted`. */

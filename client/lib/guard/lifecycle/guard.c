@@ -177,11 +177,16 @@ lapse_result guard_open_on(struct client_thread *thread, struct guard_traits tra
         return reject_unknown_member("options", error);
     if (callbacks != NULL && HAS_UNKNOWN_MEMBER(callbacks))
         return reject_unknown_member("callbacks", error);
-    struct guard_settings settings = {.is_confined = traits.is_confined,
-                                      .defers_registration = traits.defers_registration,
-                                      .retains_grants =
-                                          traits.starts_sessions || options->termination != LAPSE_TERMINATION_NONE,
-                                      .supervised_units = traits.supervised_units};
+    struct guard_settings settings = {
+        .is_confined = traits.is_confined,
+        .defers_registration = traits.defers_registration,
+        .retains_grants = traits.starts_sessions || options->termination != LAPSE_TERMINATION_NONE,
+        .supervised_units = traits.supervised_units,
+        .lists_presenters = traits.lists_presenters && options->termination != LAPSE_TERMINATION_NONE,
+        .boot_id_len = traits.boot_id.len};
+    CHECK(traits.boot_id.len <= sizeof settings.boot_id);
+    if (traits.boot_id.len > 0)
+        memcpy(settings.boot_id, traits.boot_id.data, traits.boot_id.len);
     struct guard_head head = {0};
     bool ends_sessions = callbacks != NULL && callbacks->on_terminate_session != NULL;
     lapse_result result = openssl_check_providers(error);

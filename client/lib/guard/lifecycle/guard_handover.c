@@ -241,8 +241,10 @@ void guard_inherit(struct lapse_guard *guard, const struct handover_guard *saved
     guard->writer->inherited_position = (struct guard_position){saved->epoch, saved->revision};
     restore_reports(guard, saved->reports);
     restore_last_uses(guard, saved->last_uses);
-    for (struct slice rest = saved->abandoned; unverified_session_next(&rest, &abandoned);)
+    for (struct slice rest = saved->abandoned; unverified_session_next(&rest, &abandoned);) {
+        abandoned.cause = EXPOSURE_CAUSE_NOT_TERMINATED;
         (void)guard_exposures_put(&guard->shared->sessions.exposures, NULL, &abandoned, 0);
+    }
 }
 
 /* Returns the static string for the reason of a termination. */

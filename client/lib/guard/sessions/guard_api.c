@@ -107,6 +107,58 @@ lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revis
                       (unsigned long long)now, timeout_ms, (unsigned long long)revision);
 }
 
+/* --- Presenters (E10) --------------------------------------------------------------------------------------------- */
+
+GUARD_NEEDS_MUTEX
+static bool lacks_presenter(const struct lapse_guard *guard, const struct grant_query *query)
+{
+    return guard->settings.lists_presenters && query_has_other_presenter(query) &&
+           guard_exposures_lacks_presenter(&guard->shared->sessions.exposures, query->spiffe_id);
+}
+
+/* Returns true if a grant of another subject allows the query, possibly after a use, and no committed report lists the
+ * query's presenter, which is then in `normalized`. A client without such a grant must not fill the list. */
+GUARD_NEEDS_MUTEX
+static bool needs_listing(const struct lapse_guard *guard, const struct lapse_guard_query *query,
+                          struct guard_canonical_query *normalized)
+{
+    struct lapse_guard_query dry_run = *query;
+    struct lapse_guard_decision decision;
+    dry_run.dry_run = true;
+    guard_read_begin();
+    const struct guard_view *view = guard_view(guard);
+    const bool is_needed = guard_canonicalize_query(view, query, normalized) &&
+                           lacks_presenter(guard, &normalized->query) &&
+                           guard_decide(view, &dry_run, guard_now_us(guard), normalized, &decision) != NULL &&
+                           query_has_other_presenter(&normalized->query) &&
+                           (decision.permit || strcmp(decision.verdict, "USE_REQUIRED") == 0);
+    guard_read_end();
+    return is_needed;
+}
+
+bool guard_list_presenter(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms)
+{
+    struct guard_exposures *exposures = &guard->shared->sessions.exposures;
+    struct guard_canonical_query normalized;
+    if (!guard->settings.lists_presenters || slice_str(query->spiffe_id).len == 0)
+        return true;
+    guard_mutex_lock(guard);
+    bool is_lacking = needs_listing(guard, query, &normalized);
+    if (is_lacking)
+        guard_exposures_add_presenter(exposures, normalized.query.spiffe_id);
+    guard_mutex_unlock(guard);
+    if (!is_lacking)
+        return true;
+    guard_wake(guard);
+    const struct timespec until = clock_moment_after(timeout_ms);
+    int waited = timeout_ms == 0 ? ETIMEDOUT : 0;
+    guard_mutex_lock(guard);
+    while ((is_lacking = guard_exposures_lacks_presenter(exposures, normalized.query.spiffe_id)) && waited != ETIMEDOUT)
+        waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
+    guard_mutex_unlock(guard);
+    return !is_lacking;
+}
+
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 /* Assigns a permitted use to a session that is about to start. Returns false if this guard has consumed the grant's
@@ -204,6 +256,12 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
         decided.permit = false;
         decided.verdict = grant_verdict_name(GRANT_LOCKED);
         decided.valid_for_ms = 0;
+    }
+    if (decided.permit && !options->adopts && lacks_presenter(guard, &normalized.query)) {
+        /* The grant has arrived, or the guard has registered again, since the caller's guard_list_presenter. */
+        guard_exposures_add_presenter(&guard->shared->sessions.exposures, normalized.query.spiffe_id);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "the cluster has not yet recorded the client's SPIFFE ID; retry");
     }
     if (decided.permit && !assign_use(retainer, options)) {
         decided.permit = false;

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/lib/guard/limits.h"
+#include "proto/command/levels.h"
 #include "proto/grant/grant.h"
 #include "proto/model.h"
 
@@ -58,7 +59,9 @@ static void discard_in_flight(struct guard_exposures *exposures)
  * version is empty. */
 void guard_exposures_reset(struct guard_exposures *exposures)
 {
-    exposures->version = TAILQ_EMPTY(&exposures->entries) && exposures->open_grants.len == 0 ? 1 : 2;
+    const bool is_empty =
+        TAILQ_EMPTY(&exposures->entries) && exposures->open_grants.len == 0 && exposures->presenters_len == 0;
+    exposures->version = is_empty ? 1 : 2;
     exposures->committed = (struct exposure_report){.version = 1};
     discard_in_flight(exposures);
     exposures->after_revision = TAILQ_EMPTY(&exposures->entries) ? UINT64_MAX : min_u64(exposures->after_revision, 1);
@@ -66,6 +69,12 @@ void guard_exposures_reset(struct guard_exposures *exposures)
     /* The cluster's history after the reset may have lower revisions. A scan that is running now completes, but does
      * not count as evidence. */
     exposures->scan.wanted = exposures->scan.started = exposures->scan.verified = 0;
+}
+
+void guard_exposures_set_level(struct guard_exposures *exposures, uint32_t level)
+{
+    exposures->version += exposures->level < LEVEL_SEVENTH && level >= LEVEL_SEVENTH && exposures->presenters_len > 0;
+    exposures->level = level;
 }
 
 /* --- The set ------------------------------------------------------------------------------------------------------ */
@@ -116,9 +125,12 @@ struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, 
         entry = add_entry(exposures, after_revision);
     CHECK(entry->n_members == 0);
     exposures->n_bytes -= entry->encoded.len;
-    encode_session(&entry->encoded, session);
+    struct unverified_session without_cause = *session;
+    without_cause.cause = EXPOSURE_CAUSE_UNSPECIFIED;
+    encode_session(&entry->encoded, &without_cause);
     exposures->n_bytes += entry->encoded.len;
     entry->is_abandoned = session->abandoned;
+    entry->cause = session->cause;
     entry->is_in_flight = false;
     exposures->version++;
     return session->abandoned ? NULL : entry;
@@ -198,6 +210,35 @@ void guard_exposures_list_grants(struct guard_exposures *exposures, struct slice
     exposures->version++;
 }
 
+/* --- Presenters (E10) --------------------------------------------------------------------------------------------- */
+
+/* Returns true if the list needs no entry for `name`. No lock can have a name that is not a valid principal. */
+static bool is_listed(struct slice presenters, bool is_truncated, struct slice name)
+{
+    return is_truncated || scope_contains(presenters, name) || !lapse_is_ok(principal_validate(name, "name", NULL));
+}
+
+void guard_exposures_add_presenter(struct guard_exposures *exposures, struct slice name)
+{
+    size_t len = exposures->presenters_len;
+    if (is_listed(slice_of(exposures->presenters, len), exposures->presenters_truncated, name))
+        return;
+    exposures->version += exposures->level >= LEVEL_SEVENTH;
+    exposures->presenters_truncated = len + 1 + name.len > sizeof exposures->presenters;
+    if (exposures->presenters_truncated)
+        return;
+    if (len > 0)
+        exposures->presenters[len++] = ' ';
+    memcpy(exposures->presenters + len, name.data, name.len);
+    exposures->presenters_len = len + name.len;
+}
+
+bool guard_exposures_lacks_presenter(const struct guard_exposures *exposures, struct slice name)
+{
+    return exposures->level >= LEVEL_SEVENTH &&
+           !is_listed(exposures->committed.presenters, exposures->committed.presenters_truncated, name);
+}
+
 /* --- Evidence ----------------------------------------------------------------------------------------------------- */
 
 void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan)
@@ -248,6 +289,22 @@ int64_t guard_exposures_due_us(const struct guard_exposures *exposures, uint64_t
     return has_changes && exposures->in_flight.version == 0 ? exposures->retry_us : INT64_MAX;
 }
 
+/* Appends an entry to the sessions of a report. Returns false if it does not fit. */
+static bool append_entry(const struct guard_exposures *exposures, const struct unverified_entry *entry,
+                         struct buf *sessions)
+{
+    struct slice encoded = buf_slice(&entry->encoded);
+    struct unverified_session session;
+    struct buf bytes;
+    CHECK(unverified_session_next(&encoded, &session));
+    session.cause = exposures->level >= LEVEL_SEVENTH ? entry->cause : EXPOSURE_CAUSE_UNSPECIFIED;
+    buf_init(&bytes, LIMIT_EXPOSURE_REPORT_BYTES);
+    encode_session(&bytes, &session);
+    const bool fits = lapse_is_ok(buf_append(sessions, bytes.data, bytes.len));
+    buf_free(&bytes);
+    return fits;
+}
+
 void guard_exposures_write(struct guard_exposures *exposures, uint64_t settled, struct wire_writer *writer)
 {
     struct exposure_report report = {
@@ -256,9 +313,12 @@ void guard_exposures_write(struct guard_exposures *exposures, uint64_t settled, 
     struct buf sessions;
     buf_init(&sessions, LIMIT_EXPOSURE_REPORT_BYTES);
     TAILQ_FOREACH (entry, &exposures->entries, in_set) {
-        report.truncated =
-            report.truncated || !lapse_is_ok(buf_append(&sessions, entry->encoded.data, entry->encoded.len));
+        report.truncated = report.truncated || !append_entry(exposures, entry, &sessions);
         entry->is_in_flight = !report.truncated;
+    }
+    if (exposures->level >= LEVEL_SEVENTH) {
+        report.presenters = slice_of(exposures->presenters, exposures->presenters_len);
+        report.presenters_truncated = exposures->presenters_truncated;
     }
     exposures->in_flight = report;
     exposures->in_flight.after_revision = exposures->after_revision;

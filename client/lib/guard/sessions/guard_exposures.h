@@ -16,7 +16,8 @@
 
 struct unverified_entry {
     TAILQ_ENTRY(unverified_entry) in_set;
-    struct buf encoded; /* The encoded field ExposureReport.sessions. */
+    struct buf encoded; /* The encoded field ExposureReport.sessions, without the cause. */
+    enum exposure_cause cause;
     /* The application has closed the session without verifying its termination. The entry is removed once the cluster
      * has committed a report with it. */
     bool is_abandoned;
@@ -49,6 +50,11 @@ struct guard_exposures {
     struct buf open_grants;
     bool has_listed_grants;  /* The cluster may have received `open_grants`. */
     bool has_unlisted_grant; /* A session has started under, or moved to, another grant since then. */
+    uint32_t level;          /* The cluster's feature level, which determines the fields of a report. */
+    /* ExposureReport.presenters. The list only grows, so a report can borrow its beginning. */
+    char presenters[LIMIT_PRESENTER_BYTES];
+    size_t presenters_len;
+    bool presenters_truncated;
     struct {
         enum guard_scan_phase phase;
         /* The revisions as of which a scan for leftover sessions was last requested, started and verified. */
@@ -61,6 +67,8 @@ void guard_exposures_init(struct guard_exposures *exposures);
 void guard_exposures_free(struct guard_exposures *exposures);
 /* Resets the report state for a new instance, for which the cluster has no report. */
 void guard_exposures_reset(struct guard_exposures *exposures);
+/* Sets the feature level that a new stream has reported. */
+void guard_exposures_set_level(struct guard_exposures *exposures, uint32_t level);
 
 /* Adds a session to the set, or replaces `entry` if that is not NULL. Copies the session. Returns the entry, or NULL
  * for an abandoned session, which the set owns from now on. `after_revision` is the value of
@@ -82,6 +90,10 @@ bool guard_exposures_join(struct guard_exposures *exposures, const struct unveri
 void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry);
 /* Adds the grants of all remaining sessions to the next reports. `grants` is encoded, and is copied. */
 void guard_exposures_list_grants(struct guard_exposures *exposures, struct slice grants);
+/* Adds a name to the presenters of the next reports (E10), unless it is listed. */
+void guard_exposures_add_presenter(struct guard_exposures *exposures, struct slice name);
+/* Returns true if a session of this presenter must wait for the commit of a report with its name. */
+bool guard_exposures_lacks_presenter(const struct guard_exposures *exposures, struct slice name);
 /* Requests a report that accounts for all sessions that had to be terminated up to `revision`. With `needs_scan`, it
  * also requests a scan that starts after that revision. */
 void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan);

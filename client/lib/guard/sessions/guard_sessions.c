@@ -174,7 +174,7 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
     queue_callback(sessions, session, SESSION_CALL_TERMINATE);
 }
 
-static bool has_other_presenter(const struct grant_query *query)
+bool query_has_other_presenter(const struct grant_query *query)
 {
     return query->spiffe_id.len > 0 && !slice_equal(query->spiffe_id, query->subject);
 }
@@ -183,7 +183,7 @@ static bool has_other_presenter(const struct grant_query *query)
  * lock on another presenter covers the session. */
 static uint64_t find_after_revision(const struct lapse_guard_session *session)
 {
-    if (session->is_leftover || has_other_presenter(&session->query))
+    if (session->is_leftover || query_has_other_presenter(&session->query))
         return 0;
     return max_u64(session->settled, 1);
 }
@@ -286,9 +286,15 @@ static void put_unverified(struct guard_sessions *sessions, struct lapse_guard_s
             : guard_exposures_put(exposures, session->unverified, unverified, find_after_revision(session));
 }
 
+static enum exposure_cause find_cause(const struct lapse_guard_session *session)
+{
+    const bool has_failed = session->phase == SESSION_UNVERIFIED || session->is_abandoned;
+    return has_failed ? EXPOSURE_CAUSE_NOT_TERMINATED : EXPOSURE_CAUSE_SESSION_HANDOVER;
+}
+
 const char *session_failure(const struct lapse_guard_session *session)
 {
-    if (session->phase != SESSION_UNVERIFIED && !session->is_abandoned)
+    if (find_cause(session) == EXPOSURE_CAUSE_SESSION_HANDOVER)
         return EXPOSURE_REASON_RESTARTING;
     return session->failure != NULL ? session->failure : "the session was not terminated in time";
 }
@@ -325,6 +331,7 @@ static void expose_session(struct guard_sessions *sessions, struct lapse_guard_s
         .reason = slice_str(session_failure(session)),
         .since_ms = session->ending_ms,
         .abandoned = session->is_abandoned,
+        .cause = find_cause(session),
     };
     memcpy(unverified.id.bytes, session->id, sizeof session->id);
     put_unverified(sessions, session, &unverified);
@@ -353,6 +360,7 @@ static void expose_presenter(struct guard_exposures *exposures, const struct gra
         .login_key = query->key.len == LOGIN_KEY_BYTES ? query->key : (struct slice){0},
         .token_login_key = query->token_login_key,
         .reason = slice_str(EXPOSURE_REASON_PRESENTER),
+        .cause = EXPOSURE_CAUSE_PRESENTER_HANDOVER,
     };
     if (guard_exposures_join(exposures, &aggregate, 0, &ignored))
         return;
@@ -365,7 +373,7 @@ static void expose_presenter(struct guard_exposures *exposures, const struct gra
 
 bool session_is_uncovered(const struct lapse_guard_session *session)
 {
-    return has_other_presenter(&session->query) || is_ended_by_earlier_grant(session);
+    return query_has_other_presenter(&session->query) || is_ended_by_earlier_grant(session);
 }
 
 bool guard_sessions_expose_uncovered(struct guard_sessions *sessions)
@@ -684,6 +692,8 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     session_group_enter(sessions, grant, session);
     session_index_add(&sessions->index, session);
     sessions->n++;
+    if (sessions->options.lists_presenters && query_has_other_presenter(&session->query))
+        guard_exposures_add_presenter(&sessions->exposures, session->query.spiffe_id);
     if (!terms->unrecorded && terms->record_us != 0)
         session_report_defer(sessions, session, terms->record_us);
     if (terms->restored_id == NULL) /* Otherwise session_reports_resend_starts reports it. */

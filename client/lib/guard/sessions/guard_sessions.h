@@ -182,6 +182,7 @@ struct session_options {
     bool warned; /* The application wants warnings before a deadline. */
     /* The guard reports unverified sessions to the cluster. It is false for a point that only checks access. */
     bool reports_exposures;
+    bool lists_presenters; /* The reports list the presenters of sessions (E10). It requires `reports_exposures`. */
     /* The default description of how a tool call can bypass this point; "" if there is none. The string is borrowed. */
     const char *advisory;
     int64_t end_us; /* How long a session may stay ENDING before it becomes UNVERIFIED. */
@@ -293,6 +294,8 @@ bool session_is_uncovered(const struct lapse_guard_session *session);
 /* Represents each such session in the unverified set, before the guard leaves. Open sessions stay open. Returns true if
  * there is such a session. */
 bool guard_sessions_expose_uncovered(struct guard_sessions *sessions);
+/* Returns true if the client of a canonical query has presented another SPIFFE ID than that of the subject. */
+bool query_has_other_presenter(const struct grant_query *query);
 /* Adds the closing sessions that have inherited a failure to the unverified set. Call it once all sessions are
  * restored, because an aggregate covers only the sessions that are already closing (E6). */
 void guard_sessions_mark_failed(struct guard_sessions *sessions);

@@ -127,6 +127,7 @@ void guard_shared_init(struct lapse_guard *guard)
         &(struct session_options){.awaited = guard->callbacks.on_terminate_session != NULL,
                                   .warned = guard->callbacks.on_warn_session != NULL,
                                   .reports_exposures = guard->settings.termination != LAPSE_TERMINATION_NONE,
+                                  .lists_presenters = guard->settings.lists_presenters,
                                   .advisory = guard->settings.advisory,
                                   .end_us = guard->settings.terminate_timeout_ms * 1000LL,
                                   .find = find_grant,

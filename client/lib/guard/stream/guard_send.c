@@ -71,7 +71,9 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
         .max_stale_ms = settings->max_stale_ms,
         .synchronize_first = true,
         .confined = settings->is_confined,
-        .supervised_units = settings->supervised_units};
+        .supervised_units = settings->supervised_units,
+        .lists_presenters = settings->lists_presenters,
+        .boot_id = {settings->boot_id, settings->boot_id_len}};
     if (state->known.epoch != 0)
         registration.known =
             (struct lapse_history){.epoch = state->known.epoch,
@@ -351,11 +353,13 @@ bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_re
     const bool is_final = code == LAPSE_OK || code == LAPSE_INVALID_ARGUMENT || code == LAPSE_PERMISSION_DENIED ||
                           code == LAPSE_NOT_FOUND || code == LAPSE_ALREADY_EXISTS || code == LAPSE_FAILED_PRECONDITION;
     guard_mutex_lock(guard);
-    if (is_exposures)
+    if (is_exposures) {
         guard_exposures_conclude(&guard->shared->sessions.exposures, code == LAPSE_OK, now_us + REPORT_RETRY_US);
-    else
+        CHECK(pthread_cond_broadcast(&guard->changed) == 0); /* guard_list_presenter waits for this result. */
+    } else {
         session_reports_conclude(&guard->shared->sessions,
                                  strtoull(result->request_id + strlen(SESSION_REPORT_ID), NULL, 10), !is_final);
+    }
     guard_mutex_unlock(guard);
     if (!is_exposures && is_final)
         guard->loop->stream.sender.reports_pause_us = 0;

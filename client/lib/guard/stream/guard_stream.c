@@ -61,6 +61,7 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
     guard->shared->registrations += !guard->writer->state.complete;
     session_reports_requeue(&guard->shared->sessions);
     guard_exposures_conclude(&guard->shared->sessions.exposures, false, 0);
+    guard_exposures_set_level(&guard->shared->sessions.exposures, registered->level);
     guard_uses_new_stream(guard);
     guard_mutex_unlock(guard);
 }

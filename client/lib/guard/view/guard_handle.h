@@ -39,6 +39,9 @@ struct guard_settings {
     bool retains_grants;  /* Uses are long-running (guard_retainers.h). */
     bool adopts_sessions; /* A scan may let the sessions of an earlier process continue. */
     uint32_t supervised_units;
+    bool lists_presenters;
+    uint8_t boot_id[16];
+    size_t boot_id_len;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;
     /* How long sessions continue after the lease has expired, as sent in lapse.v1.Registration. */
     uint32_t max_stale_ms;

@@ -228,6 +228,7 @@ static void send_registered(struct fake_edge *edge, struct grpc_call *call, uint
     wire_put_uint(&writer, 3, lease_ms);
     wire_put_bytes(&writer, 7, slice_of(edge->epoch_start, edge->epoch_start_len));
     wire_put_bytes(&writer, 8, slice_of(edge->recovery_key, sizeof edge->recovery_key));
+    wire_put_uint(&writer, 9, edge->level);
     wire_end(&writer, mark);
     send_buf(call, &bytes);
 }
@@ -517,8 +518,10 @@ static void on_exposures(struct fake_edge *edge, struct grpc_call *call, struct 
                                             .after_revision = report.after_revision,
                                             .n_open_grants = report.n_open_grants,
                                             .truncated = report.truncated};
+    CHECK(slice_to_cstr(report.presenters, messages->report.presenters, sizeof messages->report.presenters));
     for (; unverified_session_next(&report.sessions, &session); messages->report.n_sessions++) {
         messages->n_abandoned += session.abandoned;
+        messages->report.cause = session.cause;
         note_unverified(&messages->report, session);
     }
     answer_report(edge, call, EXPOSURE_REPORT_ID);

@@ -58,6 +58,8 @@ struct fake_report {
     uint32_t n_sessions, n_open_grants;
     uint8_t login_key; /* First byte of the last session's login key, or 0. */
     bool truncated;
+    uint32_t cause;
+    char presenters[257];
     char grant[27], resource[257], description[257], reason[257];
 };
 
@@ -119,6 +121,7 @@ struct fake_edge {
     int64_t reached_ms;           /* Sent by fake_edge_progress and _notify, and at the end of a snapshot. */
     uint32_t lease_ms;            /* Lease granted at registration; 0 grants the requested lease. */
     bool offers_second_stream;    /* Sent in each pong. */
+    uint32_t level;               /* The feature level that is sent at registration. */
     /* fake_edge_progress, _event, _raw and _end send on the second stream instead of the first streams. */
     bool uses_second_stream;
     bool mute;                       /* Sends no pongs. */

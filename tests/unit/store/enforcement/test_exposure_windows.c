@@ -61,6 +61,7 @@ static void add_point(struct store *store, uint64_t instance, const char *scope,
     (void)snprintf(id, sizeof id, "pod-%d", (int)instance);
     struct command command = fixture_register(id, instance, scope);
     command.register_point.ends = ends;
+    command.register_point.lists_presenters = store_level(store) >= LEVEL_SEVENTH;
     must_apply(store, command);
 }
 
@@ -165,6 +166,7 @@ static void add_instance(struct store *store, uint64_t instance)
     struct command command = fixture_register("pod", instance, "db/*");
     command.register_point.ends = TERMINATION_WHILE_RUNNING;
     command.register_point.process = fixture_random_id(1);
+    command.register_point.lists_presenters = store_level(store) >= LEVEL_SEVENTH;
     must_apply(store, command);
 }
 

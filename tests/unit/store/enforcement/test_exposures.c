@@ -1,4 +1,4 @@
-/* How exposures are opened, limited and resolved. The rules E1 to E9 are in docs/design/exposures.md. */
+/* How exposures are opened, limited and resolved. The rules E1 to E10 are in docs/design/exposures.md. */
 #include <stdio.h>
 
 #include "base/check.h"

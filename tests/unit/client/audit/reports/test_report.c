@@ -379,7 +379,7 @@ Test(report, counts_an_open_exposure_and_shows_its_attestation)
     document = report_of(0, INT64_MAX, 1);
     expect_eq(audit_number(document, "evidence.complete"), 1);
     char *text = render(layout_print_text, report_layout, document);
-    expect_not_null(strstr(text, "Exposures\n0 open, 0 resolved by evidence, 1 attested\n"));
+    expect_not_null(strstr(text, "Exposures\n0 open, 0 resolved by evidence, 1 attested, 0 inferred from a reboot\n"));
     expect_not_null(strstr(text, "(SESSION at edge-5) was attested by user:ops"));
     free(text);
     json_decref(document);

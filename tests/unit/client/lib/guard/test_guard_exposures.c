@@ -1,8 +1,12 @@
 /* Tests what a guard reports about sessions whose termination is unverified, when it confirms a revocation, and when a
- * scan for leftover sessions counts as evidence. The rules E1 to E9 are in docs/design/exposures.md. */
+ * scan for leftover sessions counts as evidence. The rules E1 to E10 are in docs/design/exposures.md. */
 #include "base/clock.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/limits.h"
+#include "client/lib/guard/sessions/guard_shared.h"
 #include "client/lib/guard/stream/guard_loop.h"
+#include "proto/command/exposure_reasons.h"
+#include "proto/command/levels.h"
 #include "tests/unit/client/lib/guard_fixture.h"
 
 static const struct lapse_guard_session_result failed = {.failure = "kill: not permitted"};
@@ -776,6 +780,40 @@ Test(guard_exposures, G5_a_report_does_not_bound_the_grants_of_a_leftover_or_of_
         (void)revoke_grant(&f, 1);
         lapse_guard_session_failed(session, "timeout");
         expect_eq(wait_for_window(&f, 1), 0);
+        end(&f);
+    }
+}
+
+Test(guard_exposures, a_report_has_causes_and_presenters_only_from_level_7)
+{
+    for (uint32_t level = LEVEL_SIXTH; level <= LEVEL_SEVENTH; level++) {
+        struct fixture f;
+        struct lapse_guard_decision decision;
+        struct lapse_guard_session *session;
+        begin_point(&f, 60000);
+        f.guard->settings.lists_presenters = f.guard->shared->sessions.options.lists_presenters = true;
+        SET(f.edge, level, level);
+        end_instance(&f);
+        const struct lapse_guard_session_options options = {.query = {.subject = "user:dev1@example.com",
+                                                                      .resource = "db/prod/orders",
+                                                                      .action = "read",
+                                                                      .spiffe_id = "spiffe://example.org/client"},
+                                                            .data = &f.seen};
+        const bool is_new = level == LEVEL_SEVENTH;
+        if (is_new) {
+            expect_eq(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL).code,
+                      LAPSE_RESOURCE_EXHAUSTED);
+            expect(guard_list_presenter(f.guard, &options.query, 60000));
+            end_instance(&f);
+            WAIT_UNTIL(guard_list_presenter(f.guard, &options.query, 0));
+        }
+        expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL)));
+        (void)revoke_grant(&f, 1);
+        lapse_guard_session_failed(session, EXPOSURE_REASON_PRESENTER);
+        WAIT_FOR(f.edge, f.edge->messages.report.n_sessions == 1);
+        const struct fake_report report = wait_until_synchronized(&f).report;
+        expect_eq(report.cause, is_new ? EXPOSURE_CAUSE_NOT_TERMINATED : EXPOSURE_CAUSE_UNSPECIFIED);
+        expect_str_eq(report.presenters, is_new ? "spiffe://example.org/client" : "");
         end(&f);
     }
 }
