@@ -3,10 +3,12 @@
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/pause.h"
+#include "base/slew.h"
 
 #ifdef __x86_64__
 #include <cpuid.h>
@@ -16,9 +18,10 @@
 
 #define READINGS 4 /* Number of clock readings, of which read_precisely uses the fastest. */
 #define REPORT_THRESHOLD_US 10000
-#define MARK_WORDS (sizeof(struct pause_mark) / sizeof(uint64_t))
-_Static_assert(sizeof(struct pause_mark) % sizeof(uint64_t) == 0,
-               "the size of a mark must be a multiple of the word size");
+#define MARK_WORDS 6 /* Size of the larger of the two marks. */
+_Static_assert(sizeof(struct pause_mark) <= MARK_WORDS * sizeof(uint64_t) &&
+                   sizeof(struct slew_mark) <= MARK_WORDS * sizeof(uint64_t),
+               "a mark must fit into its slot");
 
 static int64_t read_us(clockid_t clock)
 {
@@ -59,45 +62,113 @@ static bool counter_exists(void)
 }
 #endif
 
-/* --- The reference reading for pause detection (the "mark", base/pause.h), shared by all threads ------------------ */
+/* --- Reference readings ("marks"), shared by all threads ---------------------------------------------------------- */
 
-/* The current reference reading (mark) is marks[generation % 2]. The next mark is written to the other slot, so readers
- * never wait. */
-static _Atomic(uint64_t) marks[2][MARK_WORDS];
-static _Atomic(uint32_t) generation;
+/* The current mark is slots[generation % 2]. The next mark is written to the other slot, so readers never wait. */
+struct shared_mark {
+    _Atomic(uint64_t) slots[2][MARK_WORDS];
+    _Atomic(uint32_t) generation;
+    pthread_mutex_t lock; /* Serializes the writers. The lock of `pauses` is taken before that of `slews`. */
+};
+
+static struct shared_mark pauses = {.lock = PTHREAD_MUTEX_INITIALIZER}, slews = {.lock = PTHREAD_MUTEX_INITIALIZER};
 static _Atomic(bool) has_counter;
-static pthread_mutex_t mark_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_once_t init_once = PTHREAD_ONCE_INIT;
 
-static struct pause_mark load_mark(void)
+static inline void load_shared(struct shared_mark *shared, void *mark, size_t size)
 {
     uint64_t words[MARK_WORDS];
-    struct pause_mark mark;
     uint32_t seen;
     do {
-        seen = atomic_load_explicit(&generation, memory_order_acquire);
-        for (size_t i = 0; i < MARK_WORDS; i++)
-            words[i] = atomic_load_explicit(&marks[seen % 2][i], memory_order_acquire);
-    } while (atomic_load_explicit(&generation, memory_order_relaxed) != seen);
-    memcpy(&mark, words, sizeof mark);
+        seen = atomic_load_explicit(&shared->generation, memory_order_acquire);
+        for (size_t i = 0; i * sizeof *words < size; i++)
+            words[i] = atomic_load_explicit(&shared->slots[seen % 2][i], memory_order_acquire);
+    } while (atomic_load_explicit(&shared->generation, memory_order_relaxed) != seen);
+    memcpy(mark, words, size);
+}
+
+/* Publishes a new mark. The caller holds the lock. */
+static void store_shared(struct shared_mark *shared, const void *mark, size_t size)
+{
+    uint64_t words[MARK_WORDS] = {0};
+    uint32_t next = atomic_load_explicit(&shared->generation, memory_order_relaxed) + 1;
+    memcpy(words, mark, size);
+    for (size_t i = 0; i < MARK_WORDS; i++)
+        atomic_store_explicit(&shared->slots[next % 2][i], words[i], memory_order_release);
+    atomic_store_explicit(&shared->generation, next, memory_order_release);
+}
+
+/* Returns whether the calling thread has taken the lock. A thread waits only if its result needs the next mark. */
+static bool lock_shared(struct shared_mark *shared, bool must_wait)
+{
+    if (!must_wait)
+        return pthread_mutex_trylock(&shared->lock) == 0;
+    CHECK(pthread_mutex_lock(&shared->lock) == 0);
+    return true;
+}
+
+static void unlock_shared(struct shared_mark *shared)
+{
+    CHECK(pthread_mutex_unlock(&shared->lock) == 0);
+}
+
+/* --- Slews (base/slew.h) ------------------------------------------------------------------------------------------ */
+
+static struct slew_mark load_slew(void)
+{
+    struct slew_mark mark;
+    load_shared(&slews, &mark, sizeof mark);
     return mark;
 }
 
-/* Publishes a new reference reading of both clocks. The caller holds `mark_lock`. */
-static void store_mark(const struct pause_mark *mark)
+/* Repeats a reading that was interrupted, because its duration limits the precision. */
+static struct slew_reading read_slew(void)
 {
-    uint64_t words[MARK_WORDS];
-    uint32_t next = atomic_load_explicit(&generation, memory_order_relaxed) + 1;
-    memcpy(words, mark, sizeof words);
-    for (size_t i = 0; i < MARK_WORDS; i++)
-        atomic_store_explicit(&marks[next % 2][i], words[i], memory_order_release);
-    atomic_store_explicit(&generation, next, memory_order_release);
+    struct slew_reading best = {.took_us = INT64_MAX};
+    for (int i = 0; i < READINGS && best.took_us > 1; i++) {
+        struct slew_reading now = {.raw_us = read_us(CLOCK_MONOTONIC_RAW)};
+        now.monotonic_us = read_us(CLOCK_MONOTONIC);
+        now.boot_us = read_us(CLOCK_BOOTTIME);
+        now.took_us = llabs(read_us(CLOCK_MONOTONIC_RAW) - now.raw_us);
+        if (now.took_us < best.took_us)
+            best = now;
+    }
+    return best;
+}
+
+/* Returns the boot clock without fast slews. */
+static int64_t read_unslewed_us(void)
+{
+    struct slew_mark mark = load_slew();
+    const int64_t boot_us = read_us(CLOCK_BOOTTIME);
+    if (!slew_mark_is_old(&mark, boot_us))
+        return slew_correct_us(&mark, boot_us);
+    const struct slew_mark next = slew_mark_next(&mark, read_slew());
+    if (!lock_shared(&slews, next.correction_us != mark.correction_us))
+        return boot_us + mark.correction_us;
+    mark = load_slew();
+    const struct slew_reading now = read_slew();
+    if (slew_mark_is_old(&mark, now.boot_us)) { /* Otherwise, another thread has just set a mark. */
+        mark = slew_mark_next(&mark, now);
+        store_shared(&slews, &mark, sizeof mark);
+    }
+    unlock_shared(&slews);
+    return slew_correct_us(&mark, now.boot_us);
+}
+
+/* --- Pauses (base/pause.h) ---------------------------------------------------------------------------------------- */
+
+static struct pause_mark load_mark(void)
+{
+    struct pause_mark mark;
+    load_shared(&pauses, &mark, sizeof mark);
+    return mark;
 }
 
 static struct pause_reading read_both_clocks(void)
 {
     struct pause_reading now = {.count = read_counter()};
-    now.boot_us = read_us(CLOCK_BOOTTIME);
+    now.boot_us = read_unslewed_us();
     return now;
 }
 
@@ -118,29 +189,30 @@ static struct pause_reading read_precisely(void)
     return best;
 }
 
-static void lock_mark(void)
+static void lock_marks(void)
 {
-    CHECK(pthread_mutex_lock(&mark_lock) == 0);
+    CHECK(lock_shared(&pauses, true) && lock_shared(&slews, true));
 }
 
-static void unlock_mark(void)
+static void unlock_marks(void)
 {
-    CHECK(pthread_mutex_unlock(&mark_lock) == 0);
+    unlock_shared(&slews);
+    unlock_shared(&pauses);
 }
 
-/* Takes the first reference reading of both clocks. The fork handlers ensure that a child process finds `mark_lock`
- * unlocked. */
+/* Takes the first reference readings. The fork handlers ensure that a child process finds the marks unlocked. */
 static void init_mark(void)
 {
+    CHECK(pthread_atfork(lock_marks, unlock_marks, unlock_marks) == 0);
+    store_shared(&slews, &(struct slew_mark){.at = read_slew()}, sizeof(struct slew_mark));
     if (!counter_exists())
         return;
-    CHECK(pthread_atfork(lock_mark, unlock_mark, unlock_mark) == 0);
-    store_mark(&(struct pause_mark){.at = read_precisely()});
+    store_shared(&pauses, &(struct pause_mark){.at = read_precisely()}, sizeof(struct pause_mark));
     atomic_store(&has_counter, true);
 }
 
-/* Takes a new reference reading of both clocks, unless another thread has just done so. The caller holds
- * `mark_lock`. */
+/* Takes a new reference reading of both clocks, unless another thread has just done so. The caller holds the lock
+ * of `pauses`. */
 static void move_mark(void)
 {
     struct pause_mark mark = load_mark();
@@ -149,7 +221,7 @@ static void move_mark(void)
         atomic_store(&has_counter, false);
     } else if (pause_mark_is_old(&mark, now)) {
         mark = pause_mark_next(&mark, now);
-        store_mark(&mark);
+        store_shared(&pauses, &mark, sizeof mark);
     }
 }
 
@@ -157,12 +229,10 @@ static void move_mark(void)
  * machine, because it must then include the missed time in its result. */
 static void refresh_mark(bool was_paused)
 {
-    if (was_paused)
-        lock_mark();
-    else if (pthread_mutex_trylock(&mark_lock) != 0)
+    if (!lock_shared(&pauses, was_paused))
         return;
     move_mark();
-    unlock_mark();
+    unlock_shared(&pauses);
 }
 
 int64_t clock_boot_us(void)
@@ -170,7 +240,7 @@ int64_t clock_boot_us(void)
     CHECK(pthread_once(&init_once, init_mark) == 0);
     struct pause_mark mark = load_mark();
     if (!atomic_load_explicit(&has_counter, memory_order_relaxed))
-        return read_us(CLOCK_BOOTTIME) + mark.missed_us;
+        return read_unslewed_us() + mark.missed_us;
     struct pause_reading now = read_both_clocks();
     if (!pause_mark_is_old(&mark, now))
         return now.boot_us + mark.missed_us;
@@ -181,6 +251,17 @@ int64_t clock_boot_us(void)
 int64_t clock_paused_us(void)
 {
     return load_mark().missed_us;
+}
+
+int64_t clock_correction_us(void)
+{
+    return clock_paused_us() + load_slew().correction_us;
+}
+
+int64_t clock_timer_us(int64_t duration_us)
+{
+    const double rate = load_slew().rate;
+    return rate > 0 ? (int64_t)((double)duration_us / (1 + rate)) : duration_us;
 }
 
 int64_t clock_unreported_pause_ms(void)

@@ -8,12 +8,18 @@
 #include <time.h>
 
 /* Returns CLOCK_BOOTTIME plus the time that it missed while a hypervisor had paused the machine, as far as the CPU
- * counter reveals it (base/pause.h). The result is monotonic, includes suspend and is never stepped. Only differences
- * are meaningful. */
+ * counter reveals it (base/pause.h), and without fast slews by a time service (base/slew.h). The result is monotonic,
+ * includes suspend and is never stepped. Only differences are meaningful. */
 int64_t clock_boot_ms(void);
 int64_t clock_boot_us(void);
 /* Returns the total time that the boot clock has missed, because the machine was paused, since this process started. */
 int64_t clock_paused_us(void);
+/* Returns the amount by which this process's latest result of clock_boot_us has exceeded CLOCK_BOOTTIME, within a
+ * millisecond. It can be negative. Subtract it from a time that another process will read. Any thread. */
+int64_t clock_correction_us(void);
+/* Returns the duration to request from a timer of the kernel, so that a current slew does not make it expire later than
+ * `duration_us` of clock_boot_us. Any thread. */
+int64_t clock_timer_us(int64_t duration_us);
 /* Returns the time that the boot clock has missed during pauses of the machine and that no earlier call has returned,
  * for logging. Short pauses accumulate, and the result is 0 until they total 10 ms. */
 int64_t clock_unreported_pause_ms(void);

@@ -40,7 +40,7 @@ if has_core_features
     'integrations': e2e_programs + [hung_disk],
     'enumerations': e2e_programs + [hung_disk],
     'peers': e2e_programs,
-    'fault': [lapsed, lapse_exe, guard_probe, hung_disk, no_threads, request_grants],
+    'fault': [lapsed, lapse_exe, guard_probe, hung_disk, no_threads, slewed_clock, request_grants],
     'chaos': [lapsed, lapse_exe],
   }
 endif

@@ -14,7 +14,7 @@ from lapse.v1 import grant_pb2, grants_pb2, grants_pb2_grpc, objects_pb2
 SUBJECT, RESOURCE, ACTION = sys.argv[1:]
 PROGRESS_MS = 1000
 TOLERANCE_S = 5  # Access is denied if the cache may lack an event that is older than this.
-DRIFT = 1 + 1 / 48  # Cluster time may run this much faster than the local clock.
+DRIFT = 1.125  # Cluster time may run this much faster than the local clock, which a time service can slow by a tenth.
 
 
 def now():

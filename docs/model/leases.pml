@@ -48,6 +48,8 @@
 #define P1_CACHE 23   /* A guard without a lease discards its cache if its instance may have been registered again. */
 #define P10_FIRST 24  /* The leader waits for one lease duration after it has applied an activation. */
 #define P10_TERM 25   /* A new leader starts that wait again. */
+#define P3_SLEW 26    /* The clocks of points and nodes count the time that a time service hides by slowing them. */
+#define P7_SLEW 27    /* The leader's clock omits the time that a time service adds by accelerating it. */
 
 #ifndef LEFT_OUT
 #define LEFT_OUT 0
@@ -162,6 +164,9 @@ active proctype steps()
     :: d_step { true -> tick(true, true) }
     :: d_step { !missed -> missed = true; tick(false, true) }
     :: d_step { !missed -> missed = true; tick(false, false) }
+    /* A slew exceeds the margin for clock error, so without its correction, clocks can disagree about any number of ticks. */
+    :: d_step { true -> tick(RULE(P3_SLEW), true) }
+    :: d_step { true -> tick(RULE(P7_SLEW), RULE(P7_SLEW)) }
 
     /* --- The log -------------------------------------------------------------------------------------------------- */
     :: d_step { registered == 0 -> activate() }

@@ -92,8 +92,8 @@ static bool is_due(const struct node_clock *clock, const struct clock_memory *no
     return now->era != saved->era || now_us - clock->saved_us >= (moved ? MOVED_EVERY_US : SAVE_EVERY_US);
 }
 
-/* Saves the bounds of cluster time if a write is due. Only this process knows how much time the boot clock missed while
- * the machine was paused, so that time is added to the offsets. */
+/* Saves the bounds of cluster time if a write is due. Only this process has its correction of the boot clock for pauses
+ * and slews, so that correction is added to the offsets. */
 void node_clock_housekeep(struct node_clock *clock, struct replica *replica)
 {
     struct clock_memory now;
@@ -102,9 +102,10 @@ void node_clock_housekeep(struct node_clock *clock, struct replica *replica)
     if (!side_file_is_free(&clock->file) || !replica_get_clock(replica, &now))
         return;
     int64_t reached_ms = (now_us + now.lower) / 1000;
-    now.lower += clock_paused_us();
-    now.upper += now.upper == CLOCK_NONE ? 0 : clock_paused_us();
-    now.ceiling_us += now.ceiling_us == CLOCK_NONE ? 0 : drift_most_us(clock_paused_us());
+    const int64_t correction_us = clock_correction_us();
+    now.lower += correction_us;
+    now.upper += now.upper == CLOCK_NONE ? 0 : correction_us;
+    now.ceiling_us += now.ceiling_us == CLOCK_NONE ? 0 : drift_most_us(correction_us);
     if (!is_due(clock, &now, now_us))
         return;
     buf_clear(&clock->file.image);

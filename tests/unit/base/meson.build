@@ -6,6 +6,7 @@ unit_programs += {'base': [files(
   'test_pause.c',
   'test_priority_queue.c',
   'test_replace_file.c',
+  'test_slew.c',
   'test_worker_pool.c',
 ) + stream_pair, net_dep]}
 # This program replaces the clock.

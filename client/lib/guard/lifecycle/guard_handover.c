@@ -69,10 +69,10 @@ void guard_leave(struct lapse_guard *guard, uint32_t horizon_ms, uint32_t timeou
 
 /* --- Saving ------------------------------------------------------------------------------------------------------- */
 
-/* Removes this process's correction for pauses from a local time. The result for an unset time is in the past. */
+/* Removes this process's correction for pauses and slews from a local time. The result for an unset time is in the past. */
 static int64_t export_time_us(int64_t local_us)
 {
-    return max_i64(local_us - clock_paused_us(), 1);
+    return max_i64(local_us - clock_correction_us(), 1);
 }
 
 /* Also sets the sequence number of each report to its position in the list. */

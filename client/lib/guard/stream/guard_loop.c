@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/guard/limits.h"
 #include "net/tls/tls.h"
@@ -122,7 +123,7 @@ static void on_timer(uv_timer_t *timer);
 
 static void arm_timer(struct lapse_guard *guard, int64_t due_us)
 {
-    int64_t left_us = due_us - guard_now_us(guard);
+    int64_t left_us = clock_timer_us(due_us - guard_now_us(guard));
     uint64_t ms = left_us <= 0 ? 0 : (uint64_t)(left_us + 999) / 1000;
     if (due_us == INT64_MAX)
         uv_timer_stop(&guard->loop->timer);
