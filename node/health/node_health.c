@@ -259,6 +259,9 @@ const char *node_health_explain_no_quorum(const struct node_health *health)
         reason = "timeout: no quorum responded. Retry, or check `lapse cluster status`";
     else if (health->context->is_closing)
         reason = "this node is stopping: use another node";
+    else if (replica_find_missing_initial_member(health->context->replica) != 0)
+        reason = "no leader yet: a new cluster requires all of its initial members. Start the node that this node's "
+                 "log names as missing";
     else if (reaches_majority(health))
         reason =
             "no leader yet, although this node reaches more than half of the nodes. Retry, or check `lapse cluster "

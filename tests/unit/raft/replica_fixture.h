@@ -81,6 +81,8 @@ void fixture_start(struct fixture_node *node);
 /* Kills the node, as with kill -9. Data that was written is kept. */
 void fixture_kill(struct fixture_node *node);
 void fixture_start_all(struct fixture *fixture);
+/* Starts a new cluster, and kills `absent` after it has responded to the others but before the first election. */
+void fixture_start_without(struct fixture_node *absent);
 
 /* Runs the cluster for `ms` of virtual time. */
 void fixture_run(struct fixture *fixture, int64_t ms);

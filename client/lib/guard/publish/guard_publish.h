@@ -20,7 +20,7 @@ struct guard_writer {
      * on_grant_removed. */
     SLIST_HEAD(, guard_former) former;
     bool failed;    /* An error has occurred that retrying alone does not fix. */
-    bool is_denied; /* If `failed` is set, the cause is that the cluster has denied the registration. */
+    bool is_denied; /* If `failed` is set, the cluster has denied the registration, or has lost its history. */
     /* Expiry of the last lease under which this guard has decided access. It survives a new registration. */
     int64_t lease_expiry_us;
     /* When the predecessor (guard_handover.h) would have terminated its sessions without a renewal; 0 once this process

@@ -511,7 +511,9 @@ void guard_stream_detach(struct lapse_guard *guard)
  * instance's history differs from the cluster's. */
 static void handle_status(struct lapse_guard *guard, const struct guard_stream_end *end)
 {
-    guard->writer->is_denied = !end->was_admitted && end->code == LAPSE_PERMISSION_DENIED;
+    /* A cluster that has lost this point's history has also lost its registration, so no barrier waits for it. */
+    guard->writer->is_denied =
+        end->code == LAPSE_DATA_LOSS || (!end->was_admitted && end->code == LAPSE_PERMISSION_DENIED);
     if (end->code == LAPSE_DATA_LOSS)
         guard_history_lost(guard);
     if (guard->writer->state.fenced)

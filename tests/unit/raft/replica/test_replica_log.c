@@ -23,8 +23,7 @@ static struct fixture *with_one_behind(void)
     struct fixture *fixture = fixture_new(3, 3);
     fixture->options.loaded_bytes = LOADED_BYTES;
     fixture->segment_bytes = 8192;
-    fixture_start(&fixture->nodes[0]);
-    fixture_start(&fixture->nodes[1]);
+    fixture_start_without(&fixture->nodes[2]);
     struct fixture_node *leader = fixture_leader(fixture);
     for (uint32_t i = 1; i <= ENTRIES; i++) {
         struct fixture_write write;

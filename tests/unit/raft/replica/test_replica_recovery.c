@@ -27,6 +27,35 @@ Test(replica, a_cluster_restarts_with_everything_acknowledged)
     fixture_free(fixture);
 }
 
+Test(replica, G5_a_new_cluster_elects_its_first_leader_only_when_all_members_have_responded)
+{
+    for (uint32_t n = 3; n <= 5; n += 2) {
+        struct fixture *fixture = fixture_new(n, n);
+        for (uint32_t i = 1; i < n; i++)
+            fixture_start(&fixture->nodes[i]);
+        fixture_run(fixture, 10000);
+        for (uint32_t i = 1; i < n; i++) {
+            expect_eq(fixture_status(&fixture->nodes[i]).leader, 0);
+            expect_eq(replica_find_missing_initial_member(fixture->nodes[i].replica), 1);
+        }
+        fixture_start(&fixture->nodes[0]);
+        fixture_fill(fixture_leader(fixture), 1, 1);
+        fixture_free(fixture);
+    }
+}
+
+Test(replica, G11_a_member_without_entries_votes_in_a_cluster_that_has_had_a_leader)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    fixture_start_without(&fixture->nodes[2]);
+    fixture_fill(fixture_leader(fixture), 1, 1);
+    fixture_kill(fixture_leader(fixture));
+    fixture_start(&fixture->nodes[2]);
+    fixture_run(fixture, 1000);
+    fixture_fill(&fixture->nodes[2], 1, 2);
+    fixture_free(fixture);
+}
+
 Test(replica, snapshots_bound_the_log_and_a_restart_resumes_from_one)
 {
     struct fixture *fixture = with_snapshots(3, 3);

@@ -284,12 +284,11 @@ Test(replica, a_new_cluster_waits_for_the_third_wall_clock_after_a_slow_first_co
     fixture_free(fixture);
 }
 
-Test(replica, a_cold_start_ignores_the_unsynchronized_wall_clock_of_a_voter_that_has_never_run)
+Test(replica, a_cold_start_ignores_the_unsynchronized_wall_clock_of_a_voter_that_has_never_had_a_leader)
 {
     struct fixture *fixture = fixture_new(3, 3);
     struct fixture_node *first = &fixture->nodes[0], *second = &fixture->nodes[1], *late = &fixture->nodes[2];
-    fixture_start(first);
-    fixture_start(second);
+    fixture_start_without(late);
     fixture_fill(fixture_leader(fixture), 3, 1);
     fixture_kill(first);
     fixture_kill(second);

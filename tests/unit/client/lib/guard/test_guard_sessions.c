@@ -516,6 +516,18 @@ Test(guard_sessions, a_guard_that_keeps_sessions_terminates_them_when_its_regist
     fake_edge_free(f.edge);
 }
 
+Test(guard_sessions, G5_a_guard_that_keeps_sessions_terminates_them_when_the_cluster_has_lost_its_history)
+{
+    struct fixture f;
+    (void)enter_and_lose_lease(&f, 0);
+    SET(f.edge, refuses, LAPSE_DATA_LOSS);
+    fake_edge_disconnect(f.node);
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    expect_str_eq(f.seen.reason, "FAILED");
+    lapse_guard_close(f.guard);
+    fake_edge_free(f.edge);
+}
+
 Test(guard_sessions, a_guard_that_keeps_sessions_terminates_them_when_it_is_fenced)
 {
     struct fixture f;
