@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/pause.h"
 #include "base/slew.h"
 
@@ -68,10 +69,12 @@ static bool counter_exists(void)
 struct shared_mark {
     _Atomic(uint64_t) slots[2][MARK_WORDS];
     _Atomic(uint32_t) generation;
-    pthread_mutex_t lock; /* Serializes the writers. The lock of `pauses` is taken before that of `slews`. */
+    pthread_mutex_t lock; /* Serializes the writers. */
 };
 
 static struct shared_mark pauses = {.lock = PTHREAD_MUTEX_INITIALIZER}, slews = {.lock = PTHREAD_MUTEX_INITIALIZER};
+/* The latest time that a thread has derived from a slew mark which it could not publish. */
+static _Atomic(int64_t) unpublished_us;
 static _Atomic(bool) has_counter;
 static pthread_once_t init_once = PTHREAD_ONCE_INIT;
 
@@ -98,20 +101,6 @@ static void store_shared(struct shared_mark *shared, const void *mark, size_t si
     atomic_store_explicit(&shared->generation, next, memory_order_release);
 }
 
-/* Returns whether the calling thread has taken the lock. A thread waits only if its result needs the next mark. */
-static bool lock_shared(struct shared_mark *shared, bool must_wait)
-{
-    if (!must_wait)
-        return pthread_mutex_trylock(&shared->lock) == 0;
-    CHECK(pthread_mutex_lock(&shared->lock) == 0);
-    return true;
-}
-
-static void unlock_shared(struct shared_mark *shared)
-{
-    CHECK(pthread_mutex_unlock(&shared->lock) == 0);
-}
-
 /* --- Slews (base/slew.h) ------------------------------------------------------------------------------------------ */
 
 static struct slew_mark load_slew(void)
@@ -136,24 +125,44 @@ static struct slew_reading read_slew(void)
     return best;
 }
 
-/* Returns the boot clock without fast slews. */
-static int64_t read_unslewed_us(void)
+/* Publishes the next mark, unless another thread has just done so, and returns the time. The caller holds the lock. */
+static int64_t move_slew(void)
 {
     struct slew_mark mark = load_slew();
-    const int64_t boot_us = read_us(CLOCK_BOOTTIME);
-    if (!slew_mark_is_old(&mark, boot_us))
-        return slew_correct_us(&mark, boot_us);
-    const struct slew_mark next = slew_mark_next(&mark, read_slew());
-    if (!lock_shared(&slews, next.correction_us != mark.correction_us))
-        return boot_us + mark.correction_us;
-    mark = load_slew();
     const struct slew_reading now = read_slew();
-    if (slew_mark_is_old(&mark, now.boot_us)) { /* Otherwise, another thread has just set a mark. */
+    if (slew_mark_is_old(&mark, now.boot_us)) {
         mark = slew_mark_next(&mark, now);
         store_shared(&slews, &mark, sizeof mark);
     }
-    unlock_shared(&slews);
     return slew_correct_us(&mark, now.boot_us);
+}
+
+/* Derives the time from an old mark while another thread is publishing the next one. That thread has its own reading,
+ * and may arrive at a slightly lower correction, so the result becomes a lower bound of all later ones. */
+static int64_t extend_slew(const struct slew_mark *mark)
+{
+    const struct slew_mark next = slew_mark_next(mark, read_slew());
+    const int64_t now_us = slew_correct_us(&next, next.at.boot_us);
+    int64_t latest_us = atomic_load(&unpublished_us);
+    while (latest_us < now_us && !atomic_compare_exchange_weak(&unpublished_us, &latest_us, now_us))
+        continue;
+    return now_us;
+}
+
+/* Returns the boot clock without fast slews. It never waits for another thread, because access checks are lock-free. */
+static int64_t read_unslewed_us(void)
+{
+    const struct slew_mark mark = load_slew();
+    int64_t now_us = read_us(CLOCK_BOOTTIME);
+    if (!slew_mark_is_old(&mark, now_us)) {
+        now_us = slew_correct_us(&mark, now_us);
+    } else if (pthread_mutex_trylock(&slews.lock) == 0) {
+        now_us = move_slew();
+        CHECK(pthread_mutex_unlock(&slews.lock) == 0);
+    } else {
+        now_us = extend_slew(&mark);
+    }
+    return max_i64(now_us, atomic_load(&unpublished_us));
 }
 
 /* --- Pauses (base/pause.h) ---------------------------------------------------------------------------------------- */
@@ -189,21 +198,17 @@ static struct pause_reading read_precisely(void)
     return best;
 }
 
-static void lock_marks(void)
+/* Unlocks the marks in a child process, whose parent's other threads may have been writing the unused slots. Taking the
+ * locks before the fork could deadlock with another fork handler, which waits for a thread that reads the clock. */
+static void reset_locks(void)
 {
-    CHECK(lock_shared(&pauses, true) && lock_shared(&slews, true));
+    CHECK(pthread_mutex_init(&pauses.lock, NULL) == 0 && pthread_mutex_init(&slews.lock, NULL) == 0);
 }
 
-static void unlock_marks(void)
-{
-    unlock_shared(&slews);
-    unlock_shared(&pauses);
-}
-
-/* Takes the first reference readings. The fork handlers ensure that a child process finds the marks unlocked. */
+/* Takes the first reference readings. */
 static void init_mark(void)
 {
-    CHECK(pthread_atfork(lock_marks, unlock_marks, unlock_marks) == 0);
+    CHECK(pthread_atfork(NULL, NULL, reset_locks) == 0);
     store_shared(&slews, &(struct slew_mark){.at = read_slew()}, sizeof(struct slew_mark));
     if (!counter_exists())
         return;
@@ -229,10 +234,12 @@ static void move_mark(void)
  * machine, because it must then include the missed time in its result. */
 static void refresh_mark(bool was_paused)
 {
-    if (!lock_shared(&pauses, was_paused))
+    if (was_paused)
+        CHECK(pthread_mutex_lock(&pauses.lock) == 0);
+    else if (pthread_mutex_trylock(&pauses.lock) != 0)
         return;
     move_mark();
-    unlock_shared(&pauses);
+    CHECK(pthread_mutex_unlock(&pauses.lock) == 0);
 }
 
 int64_t clock_boot_us(void)

@@ -11,3 +11,6 @@ unit_programs += {'base': [files(
 ) + stream_pair, net_dep]}
 # This program replaces the clock.
 unit_programs += {'turns': [files('test_turns.c'), base_dep]}
+# This program replaces the kernel's clocks.
+unit_programs += {'clock': [files('test_clock_threads.c'),
+  [base_dep, threads_dep, declare_dependency(link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=prctl'])]]}

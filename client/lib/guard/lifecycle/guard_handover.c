@@ -69,7 +69,7 @@ void guard_leave(struct lapse_guard *guard, uint32_t horizon_ms, uint32_t timeou
 
 /* --- Saving ------------------------------------------------------------------------------------------------------- */
 
-/* Removes this process's correction for pauses and slews from a local time. The result for an unset time is in the past. */
+/* Removes this process's clock correction from a local time. The result for an unset time is in the past. */
 static int64_t export_time_us(int64_t local_us)
 {
     return max_i64(local_us - clock_correction_us(), 1);
