@@ -1,5 +1,5 @@
-/* Plants BREAK_NON_MEMBERS, BREAK_CLAIMS, BREAK_UNREAD and BREAK_READ_VOTE on all nodes. Each omits a check that a node
- * makes before it trusts a frame. */
+/* Plants BREAK_NON_MEMBERS, BREAK_CLAIMS, BREAK_UNREAD, BREAK_READ_VOTE and BREAK_FIRST_LEADER on all nodes. Each omits
+ * a check that a node makes before it trusts a frame. */
 #include "raft/consensus/consensus_internal.h"
 #include "raft/replica/replica_internal.h"
 #include "tests/sim/node.h"
@@ -48,4 +48,11 @@ lapse_result __wrap_replica_can_apply(const struct replica *replica, uint64_t in
                                       struct lapse_error *error)
 {
     return planted == BREAK_UNREAD ? lapse_ok() : __real_replica_can_apply(replica, index, entry, error);
+}
+
+uint64_t __real_replica_find_missing_initial_member(const struct replica *replica);
+uint64_t __wrap_replica_find_missing_initial_member(const struct replica *replica);
+uint64_t __wrap_replica_find_missing_initial_member(const struct replica *replica)
+{
+    return planted == BREAK_FIRST_LEADER ? 0 : __real_replica_find_missing_initial_member(replica);
 }

@@ -8,6 +8,7 @@
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
 #include "tests/sim/regions.h"
+#include "tests/sim/reinstall.h"
 #include "tests/sim/virtual_disk.h"
 
 struct chaos {
@@ -715,6 +716,7 @@ void chaos_heal(struct chaos *chaos)
 {
     struct sim *sim = chaos->sim;
     sim->healed = true;
+    reinstall_undo(sim->reinstall);
     chaos->persistent = 0;
     network_heal(sim->network);
     regions_heal(sim->regions);

@@ -52,7 +52,7 @@ static const char usage[] =
     "  --twice              run each seed twice: both runs must be equal\n"
     "  --break NAME         plant a defect: durable, vote, order, expiry, read, read-vote, chain, refusal,\n"
     "                       level, unset-clock, logout, groups, epoch, account, outsiders, claims, unread,\n"
-    "                       budget, task-end or held\n"
+    "                       budget, task-end, held or first-leader\n"
     "  --expect-caught TEXT succeed only if a seed has a violation whose message contains TEXT\n";
 
 /* --- Reporting a crash during a run ------------------------------------------------------------------------------- */

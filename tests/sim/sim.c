@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "raft/replica/replica_internal.h"
 #include "tests/sim/attacker.h"
 #include "tests/sim/backup.h"
 #include "tests/sim/chaos.h"
@@ -17,6 +18,7 @@
 #include "tests/sim/node.h"
 #include "tests/sim/oracle/oracle.h"
 #include "tests/sim/regions.h"
+#include "tests/sim/reinstall.h"
 #include "tests/sim/restore.h"
 #include "tests/sim/timekeeper.h"
 #include "tests/sim/workload/workload_enforcement.h"
@@ -46,9 +48,9 @@
 const char *sim_break_name(enum sim_break broken)
 {
     static const char *const names[BREAK_COUNT] = {
-        "nothing",   "durable", "vote",        "order",  "expiry",   "read",  "chain",
-        "refusal",   "level",   "unset-clock", "logout", "groups",   "epoch", "account",
-        "outsiders", "claims",  "unread",      "budget", "task-end", "held",  "read-vote"};
+        "nothing", "durable",     "vote",     "order",  "expiry",    "read",        "chain",     "refusal",
+        "level",   "unset-clock", "logout",   "groups", "epoch",     "account",     "outsiders", "claims",
+        "unread",  "budget",      "task-end", "held",   "read-vote", "first-leader"};
     return names[broken];
 }
 
@@ -219,6 +221,33 @@ static uint64_t probe_commits(struct sim *sim, uint32_t faulty)
     return commit;
 }
 
+/* Returns whether the cluster is new and rightly waits for a member of the bit set `faulty`. That requires that no
+ * other node has an entry of a leader, and that one of them has received nothing from that member since it started. */
+static bool awaits_initial_member(const struct sim *sim, uint32_t faulty)
+{
+    bool is_missing = false;
+    for (uint32_t i = 0; i < sim->n_voters; i++) {
+        struct replica_status status;
+        if ((faulty & 1u << i) != 0 || !sim->nodes[i]->up)
+            continue;
+        replica_get_status(sim->nodes[i]->replica, &status);
+        if (status.last_index > BOOTSTRAP_ENTRIES)
+            return false;
+        for (uint32_t k = 0; k < sim->n_voters; k++)
+            is_missing |= (faulty & 1u << k) != 0 && !replica_has_contact(sim->nodes[i]->replica, k + 1, INT64_MAX);
+    }
+    return is_missing;
+}
+
+/* Returns the bit set of the nodes that refuse to start. */
+static uint32_t get_lost_nodes(const struct sim *sim)
+{
+    uint32_t lost = 0;
+    for (uint32_t i = 0; i < sim->n_nodes; i++)
+        lost |= (uint32_t)sim->nodes[i]->lost << i;
+    return lost;
+}
+
 /* Replaces all faults with persistent faults of a minority. The other nodes must then commit entries (G11). */
 static void run_with_faulty_minority(struct sim *sim)
 {
@@ -234,7 +263,7 @@ static void run_with_faulty_minority(struct sim *sim)
     for (uint64_t commit = probe_commits(sim, faulty); faulty != 0 && !sim->failed && sim->now_us < until_us;) {
         run_until(sim, sim->now_us + 100 * SIM_MILLISECOND);
         const uint64_t latest = probe_commits(sim, faulty);
-        progress_us = latest > commit ? sim->now_us : progress_us;
+        progress_us = latest > commit || awaits_initial_member(sim, faulty) ? sim->now_us : progress_us;
         commit = max_u64(commit, latest);
         if (sim->now_us - progress_us > gap_us) {
             const struct sim_node *leader = nodes_leader(sim);
@@ -247,7 +276,8 @@ static void run_with_faulty_minority(struct sim *sim)
     }
 }
 
-static void run_recovery(struct sim *sim)
+/* Returns false if the cluster can never form, because it has lost an initial member before its first election. */
+static bool run_recovery(struct sim *sim)
 {
     sim_trace(sim, 0, "heal", 0, 0, 0);
     /* Between regions, the election timeout is 20 one-way delays. A configured timeout needs the same extra time. */
@@ -257,6 +287,9 @@ static void run_recovery(struct sim *sim)
     int64_t settled_us = sim->now_us + SETTLE_US;
     chaos_heal(sim->chaos);
     if (!run_until_ready(sim, until_us, has_leader)) {
+        if (awaits_initial_member(sim, get_lost_nodes(sim))) {
+            return false;
+        }
         sim_fail(sim, "liveness", "10 s after all faults ended, the cluster has no leader");
     }
     run_until(sim, sim->now_us + MEMBERS_US);
@@ -277,6 +310,7 @@ static void run_recovery(struct sim *sim)
     if (!sim->failed) {
         oracle_check_converged(sim->oracle);
     }
+    return true;
 }
 
 /* Checks that a newly preferred node soon becomes the leader and then remains the leader, whatever happened before. */
@@ -340,6 +374,7 @@ static void draw_world(struct sim *sim, const struct sim_options *options)
     sim->chaos = chaos_new(sim);
     sim->timekeeper = timekeeper_new(sim);
     sim->attacker = attacker_new(sim);
+    sim->reinstall = reinstall_new(sim);
 }
 
 static void destroy_world(struct sim *sim)
@@ -351,6 +386,7 @@ static void destroy_world(struct sim *sim)
     chaos_free(sim->chaos);
     timekeeper_free(sim->timekeeper);
     attacker_free(sim->attacker);
+    reinstall_free(sim->reinstall);
     network_free(sim->network);
     regions_free(sim->regions);
     oracle_free(sim->oracle);
@@ -399,13 +435,11 @@ void sim_run(const struct sim_options *options, struct sim_result *result)
     if (!sim.failed && sim.profile->is_drawn && sim_chance(&sim, 700000)) {
         run_with_faulty_minority(&sim);
     }
-    if (!sim.failed && !sim.has_diverged) {
-        run_recovery(&sim);
-    }
+    const bool has_formed = sim.failed || sim.has_diverged || run_recovery(&sim);
     if (!sim.failed && sim.profile->prefers) {
         check_preferred(&sim);
     }
-    if (!sim.failed && sim.profile->restores) {
+    if (!sim.failed && has_formed && sim.profile->restores) {
         run_restore(&sim);
     }
     for (uint32_t i = 0; i < sim.n_nodes; i++) {

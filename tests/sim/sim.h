@@ -31,26 +31,27 @@
 /* Defects that --break plants, to show that the oracle detects them. */
 enum sim_break {
     BREAK_NOTHING,
-    BREAK_DURABLE,     /* Appends are reported as done before they are written. */
-    BREAK_VOTE,        /* Votes are reported as done before they are written. */
-    BREAK_ORDER,       /* A write is acknowledged when it is accepted, before it is committed. */
-    BREAK_EXPIRY,      /* Boot clocks drift far more than is permitted. */
-    BREAK_READ,        /* Reads are served from the local store, without a quorum. */
-    BREAK_CHAIN,       /* A node omits an event from its audit chain, or hashes a different byte. */
-    BREAK_REFUSAL,     /* A command is rejected by the local store, without a quorum. */
-    BREAK_LEVEL,       /* Data is written although the old release cannot read it. */
-    BREAK_UNSET_CLOCK, /* After a reboot, a wall clock is trusted before it has been set. */
-    BREAK_LOGOUT,      /* Nodes do not check whether a login was revoked. */
-    BREAK_GROUPS,      /* A renewal does not update the groups. */
-    BREAK_EPOCH,       /* A restored cluster keeps its logins. */
-    BREAK_ACCOUNT,     /* A login gets whichever identity the provider claims. */
-    BREAK_NON_MEMBERS, /* Nodes accept frames from any holder of a certificate. */
-    BREAK_CLAIMS,      /* Nodes accept any claim of leadership. */
-    BREAK_UNREAD,      /* A leader's entries are written before they are parsed. */
-    BREAK_BUDGET,      /* Uses are counted per grant instead of per task. */
-    BREAK_TASK_END,    /* The end of a task's first grant revokes only the grants derived from it. */
-    BREAK_HELD,        /* After a refusal, another request for the same purpose is still allowed. */
-    BREAK_READ_VOTE,   /* A reading follower and its leader count as a majority, whatever the number of voters. */
+    BREAK_DURABLE,      /* Appends are reported as done before they are written. */
+    BREAK_VOTE,         /* Votes are reported as done before they are written. */
+    BREAK_ORDER,        /* A write is acknowledged when it is accepted, before it is committed. */
+    BREAK_EXPIRY,       /* Boot clocks drift far more than is permitted. */
+    BREAK_READ,         /* Reads are served from the local store, without a quorum. */
+    BREAK_CHAIN,        /* A node omits an event from its audit chain, or hashes a different byte. */
+    BREAK_REFUSAL,      /* A command is rejected by the local store, without a quorum. */
+    BREAK_LEVEL,        /* Data is written although the old release cannot read it. */
+    BREAK_UNSET_CLOCK,  /* After a reboot, a wall clock is trusted before it has been set. */
+    BREAK_LOGOUT,       /* Nodes do not check whether a login was revoked. */
+    BREAK_GROUPS,       /* A renewal does not update the groups. */
+    BREAK_EPOCH,        /* A restored cluster keeps its logins. */
+    BREAK_ACCOUNT,      /* A login gets whichever identity the provider claims. */
+    BREAK_NON_MEMBERS,  /* Nodes accept frames from any holder of a certificate. */
+    BREAK_CLAIMS,       /* Nodes accept any claim of leadership. */
+    BREAK_UNREAD,       /* A leader's entries are written before they are parsed. */
+    BREAK_BUDGET,       /* Uses are counted per grant instead of per task. */
+    BREAK_TASK_END,     /* The end of a task's first grant revokes only the grants derived from it. */
+    BREAK_HELD,         /* After a refusal, another request for the same purpose is still allowed. */
+    BREAK_READ_VOTE,    /* A reading follower and its leader count as a majority, whatever the number of voters. */
+    BREAK_FIRST_LEADER, /* A majority elects the first leader, although an initial member has not responded. */
     BREAK_COUNT
 };
 const char *sim_break_name(enum sim_break broken);
@@ -62,6 +63,7 @@ struct clients;
 struct chaos;
 struct timekeeper;
 struct attacker;
+struct reinstall;
 struct oracle;
 
 struct sim_options {
@@ -92,7 +94,8 @@ struct sim {
     struct backups *backups;
     struct chaos *chaos;
     struct timekeeper *timekeeper;
-    struct attacker *attacker; /* NULL if all nodes are honest. */
+    struct attacker *attacker;   /* NULL if all nodes are honest. */
+    struct reinstall *reinstall; /* NULL if the run reinstalls no nodes. */
     struct oracle *oracle;
 
     bool trace;

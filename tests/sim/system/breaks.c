@@ -1,7 +1,7 @@
 /* Plants the defects of --break, mostly by wrapping a function of the product. The other defects are in points.c,
- * history.c, renewals.c, second_streams.c, waiting_points.c and cluster.c. The features low-limits, false-hints,
- * lost-hints, slow-activation, paced-revocations, lax-nodes and lax-guards are implemented here, too, because they wrap
- * functions. */
+ * history.c, renewals.c, second_streams.c, waiting_points.c, reinstall.c and cluster.c. The features low-limits,
+ * false-hints, lost-hints, slow-activation, paced-revocations, lax-nodes and lax-guards are implemented here, too,
+ * because they wrap functions. */
 #include "tests/sim/system/breaks.h"
 
 #include "client/lib/guard/stream/guard_loop.h"

@@ -50,6 +50,8 @@
     X(BREAK_GOODBYE, "goodbye", "a guard that closes with open sessions reports none")                                 \
     X(BREAK_MAX_STALE, "max-stale", "a point keeps its sessions past its maximum time without a lease")                \
     X(BREAK_PUT_BACK, "put-back", "an enforcement point forgets its history when it restarts")                         \
+    X(BREAK_FIRST_LEADER, "first-leader", "a majority elects the first leader while an initial member is missing")     \
+    X(BREAK_LOST_HISTORY, "lost-history", "a guard keeps its sessions when the cluster has lost its history")          \
     X(BREAK_OLD_VOTER, "old-voter", "a node that joins a restored cluster votes in the previous configuration")        \
     X(BREAK_RESTORE, "restore", "a restore keeps the grants of the backup")                                            \
     X(BREAK_REPORT_ONCE, "report-once", "E1: a guard does not repeat a report that was lost")                          \

@@ -25,6 +25,7 @@ struct cluster_node {
     uint32_t leader_boots;  /* The host's number of reboots when the node last learned of a leader. */
     bool may_be_removed;    /* An operator has requested its removal. */
     bool is_retired;        /* It is not started again, because it is not a member or has failed persistently. */
+    bool is_reinstalled;    /* It runs on an empty data directory (reinstall.h). */
     bool awaits_promotion;  /* It has joined a restored cluster, and no leader has made it a voter yet. */
     bool has_known_leader;  /* The latest process has learned of a leader since it started. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
@@ -38,6 +39,8 @@ extern struct cluster {
 
 /* Creates the hosts and data directories, and starts all nodes, with the default write rate or without a limit. */
 void cluster_create(bool limits_writes);
+/* Runs `lapsed init` for an initial member. */
+void cluster_init_node(const struct cluster_node *node);
 /* Starts further nodes up to NODES_MAX, which wait until an operator adds them. */
 void cluster_start_newcomers(struct lapse_client *operator);
 /* Gives new clients the nodes of this bit set as their seeds. */

@@ -124,7 +124,7 @@ static bool can_serve(uint32_t members, const struct host *host, bool must_be_op
         if ((members & 1u << i) == 0)
             continue;
         if (node->node == NULL || node->process->state != PROCESS_RUNNING || node->host->sync_us > MEAN_SYNC_US_MAX ||
-            node->host->disk_hangs > 0 || is_joining(node) ||
+            node->host->disk_hangs > 0 || is_joining(node) || node->is_reinstalled ||
             !is_link_usable(node->host, host, POINT_ROUND_TRIP_US_MAX, must_be_open))
             return false;
         for (uint32_t k = 0; k < i; k++)

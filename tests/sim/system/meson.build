@@ -22,6 +22,7 @@ system_sources = files(
   'oracle.c',
   'pausing_leader.c',
   'points.c',
+  'reinstall.c',
   'renewals.c',
   'scenario.c',
   'second_streams.c',
@@ -42,7 +43,8 @@ checked += system_sim
 test('sim of the system', system_sim, args: ['--seeds', '10'], suite: 'quick', timeout: 1200, priority: 1)
 
 # The seeds are fixed; scripts/test --all adds new ones to the tests that are named after a guarantee.
-short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-points,bursts']
+short_runs = ['--without', 'restore,rollback,reinstall,long-leases,far-regions,transient-points,bursts']
+reinstall_runs = ['--with', 'reinstall', '--without', 'far-regions,transient-points,bursts,many-derived-grants']
 synchronizing_runs = [short_runs, '--with', 'slow-activation,extensions,kept-sessions,stuck-sessions',
                       '--without', 'faults,five-nodes,many-derived-grants,low-limits,checker']
 overlapping_runs = [short_runs, '--with', 'revoke-ticket,paced-revocations,extensions,shared-resources']
@@ -76,6 +78,7 @@ system_tests = {
   'sim G7 gapless': ['--first', '3001', '--seeds', '40', '--with', 'snapshots,node-partition,node-kill'],
   'sim G7 with a slow subscriber': ['--first', '13001', '--seeds', '5', '--with', 'slow-subscriber', short_runs],
   'sim G10 restore': ['--first', '4001', '--seeds', '15', '--with', 'restore', '--without', 'rollback'],
+  'sim G5 with reinstalled nodes': ['--first', '27001', '--seeds', '10', reinstall_runs],
   'sim G10 rollback': ['--first', '5001', '--seeds', '15', '--with', 'rollback'],
   'sim G5 with a small store': ['--first', '22001', '--seeds', '30', '--with', 'small-store,derived-grants,extensions,stuck-sessions,short-grants', short_runs],
   'sim G9 with a small store and paused nodes': ['--first', '24001', '--seeds', '40', '--with', 'small-store', paused_node_runs],
@@ -215,6 +218,8 @@ system_breaks = {
   'max-stale': ['ms without a lease', exposure_runs, '--with', 'kept-sessions,point-partition,long-outages', '--without', 'point-pause'],
   'put-back': ['G10 ended access does not return', '--with', 'rollback'],
   'old-voter': ['campaigns as a voter', '--with', 'restore,node-kill,snapshots', '--without', 'rollback,transient-points,bursts,many-derived-grants'],
+  'first-leader': ['G2 one history', reinstall_runs],
+  'lost-history': ['G5 no session survives a lost history', reinstall_runs],
   'restore': [late_permit, '--with', 'restore', '--without', 'rollback'],
   'report-once': [open_access, exposure_runs, '--with', 'stuck-sessions,reported-failures,node-partition,point-reset',
                   '--without', 'point-stop,point-kill,point-replace,point-lock,point-pause'],

@@ -13,6 +13,7 @@
     X(NO_ACCESS_AFTER_SUCCESS, "G5 no open access after success")                                                      \
     X(NO_DECISION_AFTER_EXPIRY, "G5 no decision after the lease's expiry is committed")                                \
     X(NO_MISSED_LOCK, "G5 no session survives a lifted lock")                                                          \
+    X(NO_UNCOVERED_SESSION, "G5 no session survives a lost history")                                                   \
     X(NO_LATE_UNLOCK, "G5 no late unlock")                                                                             \
     X(RETENTION, "G5 retention")                                                                                       \
     X(PRECISION, "G5 precision")                                                                                       \
@@ -49,6 +50,8 @@
     X(COUNT_MOVES, "moves of guards")                                                                                  \
     X(COUNT_SECOND_DELIVERIES, "first deliveries by second streams")                                                   \
     X(COUNT_LATE_UNLOCKS, "rejected late unlocks")                                                                     \
+    X(COUNT_REINSTALLATIONS, "reinstallations")                                                                        \
+    X(COUNT_LOST_HISTORIES, "refusals for a lost history")                                                             \
     X(COUNT_LEVEL_CHANGES, "changes of the feature level")                                                             \
     /* With the profile "ageing", main.c requires each of the following events. Each node counts them. */              \
     X(COUNT_EXPIRED_KEYS, "evictions of request keys")                                                                 \
