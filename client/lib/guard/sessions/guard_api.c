@@ -138,11 +138,11 @@ static bool needs_listing(const struct lapse_guard *guard, const struct lapse_gu
 
 bool guard_list_presenter(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms)
 {
-    struct guard_exposures *exposures = &guard->shared->sessions.exposures;
     struct guard_canonical_query normalized;
     if (!guard->settings.lists_presenters || slice_str(query->spiffe_id).len == 0)
         return true;
     guard_mutex_lock(guard);
+    struct guard_exposures *exposures = &guard->shared->sessions.exposures;
     bool is_lacking = needs_listing(guard, query, &normalized);
     if (is_lacking)
         guard_exposures_add_presenter(exposures, normalized.query.spiffe_id);
