@@ -370,6 +370,7 @@ class Starter(unittest.TestCase):
         cluster.lapse("operator", "policy", "remove", "starter", "--last")
         first.start()
         cluster.wait_ready()
+        cluster.renew("operator", first)
         eventually(
             "the log and the metric report the missing policy",
             lambda: reported in first.log() and first.metric("lapse_no_policy") == 1 and has_finding(),
