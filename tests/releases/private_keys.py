@@ -104,12 +104,12 @@ def parse_description(der):
 
 
 class Rekeying:
-    """New keys for the redacted keys in `texts`, which are the contents of all files of a recording."""
+    """New keys for the redacted keys in `contents`, which has one item for each file of a recording."""
 
-    def __init__(self, texts):
+    def __init__(self, contents):
         self.keys = {}  # Maps each recorded public key to its new private key.
         self.blocks = {}  # Signatures are random, and the copies of a certificate must remain identical.
-        for label, der in (block for text in texts for block in read_blocks(text)):
+        for label, der in (block for text in contents for block in read_blocks(text)):
             if label == REDACTED:
                 public = parse_description(der)["public"]
                 is_ed25519 = len(public) == 32

@@ -44,8 +44,8 @@ def resume(cluster):
 
 def read_records(*paths):
     """Returns the audit records in exports, which may be compressed."""
-    texts = (gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes() for path in paths)
-    lines = (json.loads(line) for text in texts for line in text.splitlines())
+    contents = (gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes() for path in paths)
+    lines = (json.loads(line) for text in contents for line in text.splitlines())
     return [(line["record"]["event"], line["record"]["hash"]) for line in lines if "record" in line]
 
 
