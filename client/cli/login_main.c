@@ -15,6 +15,8 @@
 #include "client/lib/text/value.h"
 #include "client/rpc.h"
 #include "net/host_port.h"
+#include "net/tls/certificate_file.h"
+#include "net/tls/pem_file.h"
 
 #define ADDRESSES_SIZE 2048
 #define CALL_TIMEOUT_MS 10000u
@@ -223,6 +225,8 @@ static lapse_result log_in(struct cli *cli, const char *address, struct lapse_er
     lapse_result result = find_profile(cli, address, name, error);
     if (lapse_is_ok(result) && address == NULL)
         result = find_address(cli, name, &address, error);
+    if (lapse_is_ok(result))
+        result = pem_file_as_argument_error(certificate_file_check_library_cas(cli_text(cli, "trust"), error), error);
     if (lapse_is_ok(result))
         result = read_token(cli, &token, error);
     if (!lapse_is_ok(result))

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "net/tls/certificate.h"
+#include "net/tls/certificate_file.h"
 #include "net/tls/pem_file.h"
 
 /* --- Certificates ------------------------------------------------------------------------------------------------- */
@@ -38,13 +39,15 @@ static bool read_validity(gnutls_certificate_credentials_t credentials, struct v
 lapse_result https_certificate_read(const struct tls_files *files, struct https_certificate *certificate,
                                     struct lapse_error *error)
 {
-    struct buf chain = {0}, secret = {0};
+    struct certificate_file chain;
+    struct buf secret = {0};
     *certificate = (struct https_certificate){0};
-    lapse_result result = pem_file_read(files->certificate, false, &chain, error);
+    lapse_result result = certificate_file_read(files->certificate, CERTIFICATE_FILE_CHAIN, &chain, error);
     if (lapse_is_ok(result))
         result = pem_file_read(files->key, true, &secret, error);
     if (lapse_is_ok(result)) {
-        const gnutls_datum_t pem = {chain.data, (unsigned)chain.len}, key_pem = {secret.data, (unsigned)secret.len};
+        const gnutls_datum_t pem = {chain.text.data, (unsigned)chain.text.len},
+                             key_pem = {secret.data, (unsigned)secret.len};
         CHECK(gnutls_certificate_allocate_credentials(&certificate->credentials) == GNUTLS_E_SUCCESS);
         int status = gnutls_certificate_set_x509_key_mem(certificate->credentials, &pem, &key_pem, GNUTLS_X509_FMT_PEM);
         if (status >= 0 && !read_validity(certificate->credentials, &certificate->validity))
@@ -53,7 +56,7 @@ lapse_result https_certificate_read(const struct tls_files *files, struct https_
             result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot serve HTTPS with %s and %s: %s", files->certificate,
                                 files->key, gnutls_strerror(status));
     }
-    buf_free(&chain);
+    certificate_file_free(&chain);
     buf_wipe(&secret);
     return result;
 }

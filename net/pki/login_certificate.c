@@ -10,6 +10,7 @@
 #include "net/pki/pki_certificate.h"
 #include "net/pki/pki_file.h"
 #include "net/tls/certificate.h"
+#include "net/tls/certificate_file.h"
 #include "net/tls/login_uri.h"
 #include "net/tls/pem_file.h"
 #include "net/tls/revocations.h"
@@ -28,21 +29,6 @@ struct login_signer {
 };
 
 /* --- Signer ------------------------------------------------------------------------------------------------------- */
-
-static lapse_result read_certificate(const char *path, X509 **certificate, struct lapse_error *error)
-{
-    struct buf bytes;
-    lapse_result result = pem_file_read(path, false, &bytes, error);
-    if (lapse_is_ok(result)) {
-        BIO *bio = pem_bio(&bytes);
-        *certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
-        BIO_free(bio);
-        if (*certificate == NULL)
-            result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no PEM certificate", path);
-    }
-    buf_free(&bytes);
-    return result;
-}
 
 static lapse_result check_signer(struct login_signer *signer, const char *path, struct lapse_error *error)
 {
@@ -65,7 +51,7 @@ lapse_result login_signer_load(const char *certificate, const char *key, struct 
                                struct lapse_error *error)
 {
     struct login_signer *loaded = mem_calloc(1, sizeof *loaded);
-    lapse_result result = read_certificate(certificate, &loaded->certificate, error);
+    lapse_result result = certificate_file_read_first(certificate, CERTIFICATE_FILE_CHAIN, &loaded->certificate, error);
     if (lapse_is_ok(result))
         result = pem_file_key(key, &loaded->key, error);
     if (lapse_is_ok(result))

@@ -12,6 +12,7 @@
 #include <openssl/pkcs12.h>
 
 #include "base/replace_file.h"
+#include "net/tls/certificate_file.h"
 #include "net/tls/pem_file.h"
 
 /* With these scrypt parameters, each guess at a passphrase costs five passes over 16 MiB. The memory cost cannot be
@@ -74,13 +75,13 @@ lapse_result pki_file_write_server_cas(const char *dir, struct lapse_error *erro
         result = pki_file_path(dir, "server-ca", ".crt", path, error);
     if (!lapse_is_ok(result))
         return result;
-    BIO *all = BIO_new_file(source, "r");
-    if (all == NULL)
-        return pki_failed(error, "cannot read ca.pem");
-    BIO *selected = pem_select_server_cas(all);
-    result = pki_file_replace(path, selected, error);
+    struct certificate_file all;
+    result = pem_file_as_argument_error(certificate_file_read(source, CERTIFICATE_FILE_CAS, &all, error), error);
+    BIO *selected = certificate_file_select_server_cas(&all);
+    if (lapse_is_ok(result))
+        result = pki_file_replace(path, selected, error);
     BIO_free(selected);
-    BIO_free(all);
+    certificate_file_free(&all);
     return result;
 }
 

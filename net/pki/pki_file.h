@@ -23,7 +23,7 @@ lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lap
 /* Atomically creates or replaces a file that all users may read. If `path` is a symbolic link, its target is replaced,
  * because that is the file that other readers use. Returns INTERNAL on an I/O error. */
 lapse_result pki_file_replace(const char *path, BIO *bio, struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes the selection of pem_select_server_cas from DIR/ca.pem to DIR/server-ca.crt. No certificate that `lapse pki`
+/* Writes the CAs that can issue server certificates from DIR/ca.pem to DIR/server-ca.crt. No certificate that `lapse pki`
  * issues has that suffix. Returns INTERNAL on an I/O error. */
 lapse_result pki_file_write_server_cas(const char *dir, struct lapse_error *error) LAPSE_MUST_USE;
 /* Like pki_file_create, but writes a private key with mode 0600. The key is encrypted unless `passphrase` is NULL. */

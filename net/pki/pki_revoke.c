@@ -14,25 +14,32 @@
 #include "net/pki/pki_authority.h"
 #include "net/pki/pki_file.h"
 #include "net/tls/certificate.h"
+#include "net/tls/certificate_file.h"
 
-/* Returns all certificates and CRLs in the file, or NULL if it cannot be read. During a CA rotation, the file also
- * contains the next CA. */
-static STACK_OF(X509_INFO) * read_all(const char *path)
+/* Reads the certificate to revoke, which only its chain may follow. The caller frees it. */
+static lapse_result read_certificate(const char *path, X509 **certificate, struct lapse_error *error)
 {
-    BIO *bio = BIO_new_file(path, "r");
-    STACK_OF(X509_INFO) *all = bio == NULL ? NULL : PEM_X509_INFO_read_bio(bio, NULL, NULL, NULL);
-    BIO_free(bio);
-    ERR_clear_error();
-    return all;
-}
-
-static X509 *read_certificate(const char *path)
-{
-    BIO *bio = BIO_new_file(path, "r");
-    X509 *certificate = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, NULL, NULL);
-    BIO_free(bio);
-    ERR_clear_error();
-    return certificate;
+    struct certificate_file file;
+    struct lapse_error cause;
+    lapse_result result = lapse_ok();
+    bool is_read = lapse_is_ok(certificate_file_read(path, CERTIFICATE_FILE_CHAIN, &file, &cause));
+    if (!is_read) { /* The chain may be a copy of the CA file, with its CRLs. */
+        certificate_file_free(&file);
+        is_read = lapse_is_ok(certificate_file_read(path, CERTIFICATE_FILE_CAS, &file, NULL));
+    }
+    X509 *first = sk_X509_value(file.certificates, 0);
+    if (!is_read)
+        result = lapse_fail(error, first == NULL ? LAPSE_NOT_FOUND : LAPSE_INVALID_ARGUMENT, "%s", cause.message);
+    for (int i = 1; lapse_is_ok(result) && i < sk_X509_num(file.certificates); i++)
+        if (X509_check_ca(first) == 0 ? X509_check_ca(sk_X509_value(file.certificates, i)) == 0
+                                      : certificate_is_login_signer(sk_X509_value(file.certificates, i)))
+            result =
+                lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                           "cannot revoke %s: it contains several certificates. Revoke each from its own file", path);
+    if (lapse_is_ok(result))
+        *certificate = sk_X509_shift(file.certificates);
+    certificate_file_free(&file);
+    return result;
 }
 
 static bool is_issued_by(const X509_CRL *list, const struct pki_authority *authority)
@@ -68,13 +75,12 @@ static bool add_entries(X509_CRL *list, X509_CRL *other)
 }
 
 /* Returns a copy of the CA's latest CRL, or an empty CRL if it has none. */
-static X509_CRL *copy_crl(const struct pki_authority *authority, STACK_OF(X509_INFO) * all)
+static X509_CRL *copy_crl(const struct pki_authority *authority, const struct certificate_file *all)
 {
     const X509_CRL *latest = NULL;
-    for (int i = 0; i < sk_X509_INFO_num(all); i++) {
-        const X509_CRL *existing = sk_X509_INFO_value(all, i)->crl;
-        if (existing != NULL && is_issued_by(existing, authority) &&
-            (latest == NULL || get_number(existing) > get_number(latest)))
+    for (int i = 0; i < sk_X509_CRL_num(all->crls); i++) {
+        const X509_CRL *existing = sk_X509_CRL_value(all->crls, i);
+        if (is_issued_by(existing, authority) && (latest == NULL || get_number(existing) > get_number(latest)))
             latest = existing;
     }
     if (latest != NULL)
@@ -89,12 +95,12 @@ static X509_CRL *copy_crl(const struct pki_authority *authority, STACK_OF(X509_I
 
 /* Returns one CRL with the entries of all CRLs of the CA, or NULL. The file has several after an operator has combined
  * the revocations from two copies of it. */
-static X509_CRL *merge_crls(const struct pki_authority *authority, STACK_OF(X509_INFO) * all)
+static X509_CRL *merge_crls(const struct pki_authority *authority, const struct certificate_file *all)
 {
     X509_CRL *list = copy_crl(authority, all);
-    for (int i = 0; i < sk_X509_INFO_num(all) && list != NULL; i++) {
-        X509_CRL *other = sk_X509_INFO_value(all, i)->crl;
-        if (other != NULL && is_issued_by(other, authority) && !add_entries(list, other)) {
+    for (int i = 0; i < sk_X509_CRL_num(all->crls) && list != NULL; i++) {
+        X509_CRL *other = sk_X509_CRL_value(all->crls, i);
+        if (is_issued_by(other, authority) && !add_entries(list, other)) {
             X509_CRL_free(list);
             list = NULL;
         }
@@ -154,22 +160,21 @@ static lapse_result check_issued(const struct pki_authority *authority, X509_CRL
 
 /* Writes `list` in place of the CA's previous CRLs, then the other CRLs, then the certificates in their original
  * order. */
-static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_CRL *list, STACK_OF(X509_INFO) * all)
+static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_CRL *list,
+                          const struct certificate_file *all)
 {
     bool done = PEM_write_bio_X509_CRL(bio, list) == 1;
-    for (int i = 0; i < sk_X509_INFO_num(all) && done; i++) {
-        X509_CRL *other = sk_X509_INFO_value(all, i)->crl;
-        done = other == NULL || is_issued_by(other, authority) || PEM_write_bio_X509_CRL(bio, other) == 1;
+    for (int i = 0; i < sk_X509_CRL_num(all->crls) && done; i++) {
+        X509_CRL *other = sk_X509_CRL_value(all->crls, i);
+        done = is_issued_by(other, authority) || PEM_write_bio_X509_CRL(bio, other) == 1;
     }
-    for (int i = 0; i < sk_X509_INFO_num(all) && done; i++) {
-        X509 *certificate = sk_X509_INFO_value(all, i)->x509;
-        done = certificate == NULL || PEM_write_bio_X509(bio, certificate) == 1;
-    }
+    for (int i = 0; i < sk_X509_num(all->certificates) && done; i++)
+        done = PEM_write_bio_X509(bio, sk_X509_value(all->certificates, i)) == 1;
     return done;
 }
 
 static lapse_result replace_ca_file(const char *path, const struct pki_authority *authority, X509_CRL *list,
-                                    STACK_OF(X509_INFO) * all, struct lapse_error *error)
+                                    const struct certificate_file *all, struct lapse_error *error)
 {
     BIO *bio = BIO_new(BIO_s_mem());
     lapse_result result = bio != NULL && write_ca_file(bio, authority, list, all)
@@ -182,11 +187,13 @@ static lapse_result replace_ca_file(const char *path, const struct pki_authority
 static lapse_result revoke_in(const char *dir, const char *ca, const struct pki_authority *authority, X509 *certificate,
                               const char *path, struct lapse_error *error)
 {
-    STACK_OF(X509_INFO) *all = read_all(ca);
-    if (all == NULL)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "cannot add the CRL to %s: the file is missing or damaged; copy it from a node", ca);
-    X509_CRL *list = merge_crls(authority, all);
+    struct certificate_file all; /* During a CA rotation, the file also contains the next CA. */
+    struct lapse_error cause;
+    if (!lapse_is_ok(certificate_file_read(ca, CERTIFICATE_FILE_CAS, &all, &cause))) {
+        certificate_file_free(&all);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot add the CRL: %s", cause.message);
+    }
+    X509_CRL *list = merge_crls(authority, &all);
     lapse_result result = list == NULL ? pki_failed(error, "cannot create a certificate revocation list")
                                        : check_issued(authority, list, certificate, path, error);
     if (lapse_is_ok(result) && !add_and_sign(list, certificate, authority))
@@ -194,9 +201,9 @@ static lapse_result revoke_in(const char *dir, const char *ca, const struct pki_
     if (lapse_is_ok(result))
         result = pki_file_write_server_cas(dir, error);
     if (lapse_is_ok(result))
-        result = replace_ca_file(ca, authority, list, all, error);
+        result = replace_ca_file(ca, authority, list, &all, error);
     X509_CRL_free(list);
-    sk_X509_INFO_pop_free(all, X509_INFO_free);
+    certificate_file_free(&all);
     return result;
 }
 
@@ -204,11 +211,12 @@ lapse_result pki_revoke(const char *dir, const char *path, const char *passphras
 {
     char ca[PKI_PATH_SIZE];
     struct pki_authority authority = {0};
-    X509 *certificate = read_certificate(path);
-    if (certificate == NULL)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s contains no PEM certificate", path);
+    X509 *certificate = NULL;
+    lapse_result result = read_certificate(path, &certificate, error);
+    if (!lapse_is_ok(result))
+        return result;
     const struct pki_kind *kind = certificate_is_login_signer(certificate) ? &pki_logins : &pki_general;
-    lapse_result result = pki_authority_load(dir, kind, passphrase, &authority, error);
+    result = pki_authority_load(dir, kind, passphrase, &authority, error);
     if (lapse_is_ok(result))
         result = pki_file_path(dir, "ca", ".pem", ca, error);
     /* Lock only now, so that a prompt for the passphrase does not block other commands. */

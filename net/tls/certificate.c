@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <strings.h>
 #include <time.h>
 
 #include <openssl/err.h>
@@ -56,6 +57,19 @@ void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32])
     int len = i2d_PUBKEY(key, &der);
     CHECK(len > 0 && EVP_Digest(der, (size_t)len, digest, NULL, EVP_sha256(), NULL) == 1);
     OPENSSL_free(der);
+}
+
+bool certificate_parse_thumbprint(struct slice text, uint8_t digest[32])
+{
+    static const char prefix[] = "sha256 Fingerprint=";
+    char string[sizeof prefix + 96];
+    size_t len = 0;
+    if (!slice_to_cstr(text, string, sizeof string) || strlen(string) != text.len)
+        return false;
+    const char *digits = string + (strncasecmp(string, prefix, strlen(prefix)) == 0 ? strlen(prefix) : 0);
+    const bool is_parsed = OPENSSL_hexstr2buf_ex(digest, 32, &len, digits, ':') == 1 && len == 32;
+    ERR_clear_error();
+    return is_parsed;
 }
 
 static bool domain_of_name(const GENERAL_NAME *name, char domain[LIMIT_PRINCIPAL + 1])

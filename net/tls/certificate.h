@@ -23,6 +23,9 @@ struct validity certificate_ca_validity(const X509 *ca);
 struct validity certificate_chain_validity(const STACK_OF(X509) * chain);
 /* Computes the SHA-256 of the public key's SubjectPublicKeyInfo in DER. */
 void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32]);
+/* Parses a SHA-256 thumbprint: 64 hexadecimal digits in either case, with optional colons. It also accepts the whole
+ * output of `openssl x509 -fingerprint -sha256`. Returns false for any other text. */
+bool certificate_parse_thumbprint(struct slice text, uint8_t digest[32]);
 /* Extracts DOMAIN from a CA's URI SAN spiffe://DOMAIN. Returns false if there is no such name. */
 bool certificate_authority_domain(const X509 *authority, char domain[LIMIT_PRINCIPAL + 1]);
 /* For a TLS context that another library has configured: in addition to a valid chain, the server must have the

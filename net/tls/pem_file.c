@@ -6,11 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <openssl/err.h>
 #include <openssl/pem.h>
-#include <openssl/x509v3.h>
 
-#include "base/check.h"
 #include "base/private_file.h"
 #include "net/tls/limits.h"
 
@@ -64,20 +61,6 @@ lapse_result pem_file_as_argument_error(lapse_result result, struct lapse_error 
 BIO *pem_bio(const struct buf *bytes)
 {
     return BIO_new_mem_buf(bytes->len == 0 ? "" : (const char *)bytes->data, (int)bytes->len);
-}
-
-BIO *pem_select_server_cas(BIO *ca_file)
-{
-    X509 *certificate;
-    BIO *selected = BIO_new(BIO_s_mem());
-    CHECK(selected != NULL);
-    while ((certificate = PEM_read_bio_X509(ca_file, NULL, pem_no_passphrase, NULL)) != NULL) {
-        if (X509_check_purpose(certificate, X509_PURPOSE_SSL_SERVER, 1) > 0)
-            CHECK(PEM_write_bio_X509(selected, certificate) == 1);
-        X509_free(certificate);
-    }
-    ERR_clear_error(); /* OpenSSL reports the end of the input as an error. */
-    return selected;
 }
 
 int pem_no_passphrase(char *buffer, int size, int writing, void *arg)

@@ -23,9 +23,6 @@ lapse_result pem_file_key(const char *path, EVP_PKEY **key, struct lapse_error *
 lapse_result pem_file_as_argument_error(lapse_result result, struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns a BIO that reads from `bytes`, which must outlive it. */
 BIO *pem_bio(const struct buf *bytes);
-/* Reads `ca_file` to its end, and returns a new memory BIO with only the CA certificates that can issue server
- * certificates. Standard clients need this selection: Java rejects a file that contains a CRL or the login CA. */
-BIO *pem_select_server_cas(BIO *ca_file);
 /* A passphrase callback for OpenSSL that always fails, so that a daemon never prompts on its terminal. */
 int pem_no_passphrase(char *buffer, int size, int writing, void *arg);
 

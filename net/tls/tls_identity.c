@@ -11,39 +11,24 @@
 #include <stdlib.h>
 
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
 #include "net/tls/certificate.h"
+#include "net/tls/certificate_file.h"
 #include "net/tls/login_uri.h"
 #include "net/tls/pem_file.h"
 #include "net/tls/revocations.h"
 
-static lapse_result use_chain(SSL_CTX *context, BIO *bio, const char *path, struct lapse_error *error)
-{
-    X509 *certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
-    lapse_result result = lapse_ok();
-    if (certificate == NULL || SSL_CTX_use_certificate(context, certificate) != 1)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no usable PEM certificate", path);
-    X509_free(certificate);
-    while (lapse_is_ok(result) && (certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
-        if (SSL_CTX_add1_chain_cert(context, certificate) != 1)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot use the certificate chain in %s", path);
-        X509_free(certificate);
-    }
-    return result;
-}
-
 static lapse_result load_certificate(SSL_CTX *context, const char *path, struct lapse_error *error)
 {
-    struct buf bytes;
-    lapse_result result = pem_file_read(path, false, &bytes, error);
-    if (lapse_is_ok(result)) {
-        BIO *bio = pem_bio(&bytes);
-        result = use_chain(context, bio, path, error);
-        BIO_free(bio);
-    }
-    buf_free(&bytes);
+    struct certificate_file file;
+    lapse_result result = certificate_file_read(path, CERTIFICATE_FILE_CHAIN, &file, error);
+    if (lapse_is_ok(result) && SSL_CTX_use_certificate(context, sk_X509_value(file.certificates, 0)) != 1)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no usable PEM certificate", path);
+    for (int i = 1; lapse_is_ok(result) && i < sk_X509_num(file.certificates); i++)
+        if (SSL_CTX_add1_chain_cert(context, sk_X509_value(file.certificates, i)) != 1)
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot use the certificate chain in %s", path);
+    certificate_file_free(&file);
     return result;
 }
 
@@ -94,51 +79,17 @@ static void add_trust_anchors(struct tls_identity *identity, const STACK_OF(X509
     }
 }
 
-/* Trusts the certificates in the CA file, and appends them to `certificates`. */
-static lapse_result use_authorities(struct tls_identity *identity, const struct buf *bytes, const char *path,
-                                    STACK_OF(X509) * certificates, struct lapse_error *error)
+/* Returns the validity of the CA that expires next, or zeros. A CA that has already expired is ignored, because either
+ * its successor is in the file or its certificates fail anyway. */
+static struct validity find_next_expiry(const STACK_OF(X509) * cas)
 {
-    BIO *bio = pem_bio(bytes);
-    X509 *certificate;
-    while ((certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
-        CHECK(sk_X509_push(certificates, certificate) > 0);
-        /* Record the validity of the CA that expires next. Ignore a CA that has already expired, because either its
-         * successor is in the file or its certificates fail anyway. */
-        struct validity validity = certificate_ca_validity(certificate);
-        bool is_expired = validity.until_s * 1000 < tls_time_ms();
-        if (!is_expired && (identity->authority.until_s == 0 || validity.until_s < identity->authority.until_s))
-            identity->authority = validity;
+    struct validity next = {0};
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        const struct validity validity = certificate_ca_validity(sk_X509_value(cas, i));
+        if (validity.until_s * 1000 >= tls_time_ms() && (next.until_s == 0 || validity.until_s < next.until_s))
+            next = validity;
     }
-    /* The loop stops at the end of the file or at a malformed block, which must be reported. */
-    bool usable = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
-    int count = sk_X509_num(certificates);
-    add_trust_anchors(identity, certificates);
-    BIO_free(bio);
-    ERR_clear_error();
-    if (count == 0)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no PEM CA certificate", path);
-    if (!usable)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: certificate %d is damaged", path, count + 1);
-    return lapse_ok();
-}
-
-/* Loads the CRLs in the CA file. Their signatures are not verified, because write access to this file already controls
- * trust. An outdated CRL still applies, because revocation is permanent. */
-static lapse_result load_crls(struct tls_identity *identity, const struct buf *bytes, const char *path,
-                              struct lapse_error *error)
-{
-    BIO *bio = pem_bio(bytes);
-    X509_CRL *list;
-    identity->revoked = sk_X509_CRL_new_null();
-    CHECK(identity->revoked != NULL);
-    while ((list = PEM_read_bio_X509_CRL(bio, NULL, pem_no_passphrase, NULL)) != NULL)
-        CHECK(sk_X509_CRL_push(identity->revoked, list) > 0);
-    bool whole = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
-    BIO_free(bio);
-    ERR_clear_error();
-    if (!whole)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: a certificate revocation list (CRL) is damaged", path);
-    return lapse_ok();
+    return next;
 }
 
 bool tls_identity_revokes(const struct tls_identity *identity, X509 *certificate, const X509 *issuer)
@@ -154,31 +105,28 @@ bool tls_identity_revokes(const struct tls_identity *identity, X509 *certificate
     return revocations_contain(certificate, issuer);
 }
 
+/* The signatures of the CRLs are not verified, because write access to this file already controls trust. An outdated
+ * CRL still applies, because revocation is permanent. */
 static lapse_result load_authorities(struct tls_identity *identity, const char *path, struct lapse_error *error)
 {
-    struct buf bytes;
-    lapse_result result = pem_file_read(path, false, &bytes, error);
-    if (lapse_is_ok(result)) {
-        STACK_OF(X509) *cas = sk_X509_new_null();
-        CHECK(cas != NULL);
-        /* Load the CRLs even if the certificates are unusable, because a rejected file can still revoke. */
-        const lapse_result certificates = use_authorities(identity, &bytes, path, cas, error);
-        const lapse_result crls = load_crls(identity, &bytes, path, lapse_is_ok(certificates) ? error : NULL);
-        revocations_remember(path, cas, identity->revoked);
-        sk_X509_pop_free(cas, X509_free);
-        result = lapse_is_ok(certificates) ? crls : certificates;
-    }
-    buf_free(&bytes);
+    struct certificate_file file;
+    const lapse_result result = certificate_file_read(path, CERTIFICATE_FILE_CAS, &file, error);
+    if (file.text.len > 0) /* The valid CRLs of a rejected file still revoke. */
+        revocations_remember(path, file.certificates, file.crls);
+    identity->authority = find_next_expiry(file.certificates);
+    add_trust_anchors(identity, file.certificates);
+    identity->revoked = file.crls;
+    file.crls = NULL;
+    certificate_file_free(&file);
+    ERR_clear_error();
     return result;
-}
-
-static bool is_thumbprint(struct slice word)
-{
-    return word.len == 64 && slice_has_only(word, ASCII_LOWER_HEX);
 }
 
 static struct slice trim_line(struct slice line)
 {
+    const struct slice byte_order_mark = slice_str("\xef\xbb\xbf");
+    if (slice_starts_with(line, byte_order_mark))
+        line = slice_skip(line, byte_order_mark.len);
     line.len = slice_find(line, '#');
     while (line.len > 0 && strchr(" \t\r", line.data[line.len - 1]) != NULL)
         line.len--;
@@ -191,12 +139,18 @@ static lapse_result add_denied(struct tls_identity *identity, struct slice word,
                                struct lapse_error *error)
 {
     struct slice domain, rest;
+    uint8_t thumbprint[32];
+    char hex[2 * sizeof thumbprint + 1];
     if (word.len == 0)
         return lapse_ok();
-    if (!is_thumbprint(word) && !lapse_is_ok(spiffe_id_parse(word, &domain, &rest, NULL)) && !login_uri_is_person(word))
+    if (certificate_parse_thumbprint(word, thumbprint)) {
+        slice_to_hex(slice_of(thumbprint, sizeof thumbprint), hex);
+        word = slice_str(hex);
+    } else if (!lapse_is_ok(spiffe_id_parse(word, &domain, &rest, NULL)) && !login_uri_is_person(word)) {
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "%s:%u is neither a SHA-256 thumbprint (64 lower-case hex digits) nor a SPIFFE ID", path,
+                          "%s:%u is neither a SHA-256 thumbprint (64 hexadecimal digits) nor a SPIFFE ID", path,
                           number);
+    }
     char *text = mem_alloc(word.len + 1);
     CHECK(slice_to_cstr(word, text, word.len + 1));
     identity->denied = mem_realloc(identity->denied, (identity->denied_count + 1) * sizeof *identity->denied);

@@ -1,16 +1,15 @@
 #include "node/config/auxiliary_config.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <openssl/pem.h>
-#include <openssl/x509.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/private_file.h"
-#include "net/tls/pem_file.h"
+#include "net/tls/certificate_file.h"
 
 lapse_result setting_duration(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
@@ -63,13 +62,7 @@ lapse_result private_file_read(const char *file, uint8_t *bytes, size_t size, si
 
 lapse_result setting_ca_file(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
-    FILE *stream = fopen(value, "re");
-    X509 *first = stream == NULL ? NULL : PEM_read_X509(stream, NULL, pem_no_passphrase, NULL);
-    bool ok = first != NULL;
-    X509_free(first);
-    if (stream != NULL)
-        (void)fclose(stream);
-    return ok ? setting_text(setting, value, config, error)
-              : lapse_fail(error, LAPSE_UNAVAILABLE, "%s cannot be read or contains no certificate in PEM format",
-                           value);
+    if (access(value, R_OK) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot open %s: %s", value, strerror(errno));
+    return setting_library_ca_file(setting, value, config, error);
 }

@@ -10,6 +10,7 @@
 #include "client/cli/offers.h"
 #include "client/cli/output.h"
 #include "client/lib/text/value.h"
+#include "net/tls/certificate.h"
 #include "proto/grant/grant.h"
 
 #define WAIT_POLL_MS 250
@@ -93,7 +94,7 @@ static int request_check(struct cli *cli, struct request_lists *lists)
     lists->n_label_strings = cli_list(cli, "label", &lists->label_strings);
     if (!labels_split(lists))
         return cli_usage_error(cli, "a label must have the form KEY=VALUE");
-    if (thumbprint != NULL && !value_parse_hex(thumbprint, lists->thumbprint, sizeof lists->thumbprint))
+    if (thumbprint != NULL && !certificate_parse_thumbprint(slice_str(thumbprint), lists->thumbprint))
         return cli_usage_error(cli, "--bind-certificate-sha256 must be 64 hex digits");
     return CLI_OK;
 }

@@ -12,6 +12,7 @@
 #include "base/replace_file.h"
 #include "client/cli/command.h"
 #include "client/cli/plan/plan.h"
+#include "net/tls/certificate_file.h"
 #include "net/tls/pem_file.h"
 
 #define PRIVATE_NETWORKS "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16"
@@ -192,29 +193,18 @@ static lapse_result remove_parts(const struct cli *cli, struct plan *plan, struc
     return result;
 }
 
-/* Reads the CA certificate. The file is copied to every machine, so it must not contain a private key. */
-static lapse_result read_ca_certificate(const char *file, struct buf *pem, struct lapse_error *error)
-{
-    static const char certificate[] = "-----BEGIN CERTIFICATE-----", key[] = "PRIVATE KEY-----";
-    lapse_result result = pem_file_as_argument_error(pem_file_read(file, false, pem, error), error);
-    if (lapse_is_ok(result) &&
-        (pem->len == 0 || memmem(pem->data, pem->len, certificate, strlen(certificate)) == NULL ||
-         memmem(pem->data, pem->len, key, strlen(key)) != NULL))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--external-ca: %s must contain the CA certificate (PEM), and no private key", file);
-    return result;
-}
-
 static lapse_result write_all(const struct cli *cli, const struct plan *plan, struct lapse_error *error)
 {
     char path[PATH_MAX];
-    struct buf pem = {0};
+    struct certificate_file pem = {0};
     const char *dir = cli_text(cli, "out"), *authority = cli_text(cli, "external-ca");
-    lapse_result result = authority == NULL ? lapse_ok() : read_ca_certificate(authority, &pem, error);
+    lapse_result result = lapse_ok();
+    if (authority != NULL)
+        result = pem_file_as_argument_error(certificate_file_read(authority, CERTIFICATE_FILE_CAS, &pem, error), error);
     (void)snprintf(path, sizeof path, "%s/authority.pem", dir);
     if (lapse_is_ok(result) && authority != NULL)
-        result = replace_file(path, buf_slice(&pem), (struct replace_options){0}, error);
-    buf_wipe(&pem);
+        result = replace_file(path, buf_slice(&pem.text), (struct replace_options){0}, error);
+    certificate_file_free(&pem);
     return lapse_is_ok(result) ? plan_write(dir, plan, error) : result;
 }
 

@@ -15,6 +15,7 @@
 #include "client/cli/output.h"
 #include "client/lib/api.h"
 #include "client/lib/text/value.h"
+#include "net/tls/certificate.h"
 #include "proto/grant/reasons.h"
 
 static int cmd_get(struct cli *cli)
@@ -177,7 +178,7 @@ static int cmd_check(struct cli *cli)
     if (path == NULL && at == 0)
         return cli_usage_error(
             cli, "lapse check requires SUBJECT RESOURCE ACTION; SUBJECT is optional only with --token-file");
-    if (hex != NULL && !value_parse_hex(hex, thumbprint, sizeof thumbprint))
+    if (hex != NULL && !certificate_parse_thumbprint(slice_str(hex), thumbprint))
         return cli_usage_error(cli, "--certificate-sha256 must be 64 hex digits");
     if (hex != NULL)
         args.certificate_sha256 = (struct lapse_bytes){thumbprint, sizeof thumbprint};

@@ -5,6 +5,7 @@
 
 #include "base/arrays.h"
 #include "base/check.h"
+#include "net/tls/certificate.h"
 #include "proto/policy/names.h"
 #include "client/lib/text/value.h"
 
@@ -122,7 +123,7 @@ static lapse_result case_check(const struct policy_case *test_request, struct la
     for (uint32_t i = 0; i < test_request->networks.n && lapse_is_ok(result); i++)
         result = network_validate(test_request->networks.items[i], error);
     if (lapse_is_ok(result) && test_request->certificate.len > 0 &&
-        !value_parse_hex((const char *)test_request->certificate.data, thumbprint, sizeof thumbprint))
+        !certificate_parse_thumbprint(test_request->certificate, thumbprint))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 must be 64 hex digits");
     if (lapse_is_ok(result))
         result = workload_check(test_request, error);
@@ -251,7 +252,7 @@ static void fill_grant(const struct policy_case *test_request, uint8_t thumbprin
     for (; terms->binding.n_networks < test_request->networks.n; terms->binding.n_networks++)
         terms->binding.networks[terms->binding.n_networks] = test_request->networks.items[terms->binding.n_networks];
     if (test_request->certificate.len > 0) {
-        CHECK(value_parse_hex((const char *)test_request->certificate.data, thumbprint, 32));
+        CHECK(certificate_parse_thumbprint(test_request->certificate, thumbprint));
         terms->binding.certificate_sha256 = slice_of(thumbprint, 32);
     }
 }

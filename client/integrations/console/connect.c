@@ -12,7 +12,7 @@
 #include "client/integrations/console/connection_strings.h"
 #include "client/integrations/console/internal.h"
 #include "client/lib/api.h"
-#include "net/tls/pem_file.h"
+#include "net/tls/certificate_file.h"
 #include "proto/grant/grant.h"
 
 #define REQUEST_AGAIN "request access again from this machine, and select \"Bind to my IP address\""
@@ -81,14 +81,13 @@ static lapse_result set_token(struct connect *connect, struct lapse_error *error
 
 /* --- The connection settings -------------------------------------------------------------------------------------- */
 
-/* Returns a new string with the result of pem_select_server_cas, or NULL if that is empty. */
-static json_t *select_server_cas(const struct buf *pem)
+/* Returns a new string with the CAs that can issue server certificates, or NULL if there are none. */
+static json_t *select_server_cas(const struct certificate_file *pem)
 {
     char *text;
-    BIO *in = pem_bio(pem), *out = pem_select_server_cas(in);
+    BIO *out = certificate_file_select_server_cas(pem);
     const long len = BIO_get_mem_data(out, &text);
     json_t *selected = len > 0 ? json_stringn(text, (size_t)len) : NULL;
-    BIO_free(in);
     BIO_free(out);
     return selected;
 }
@@ -96,17 +95,18 @@ static json_t *select_server_cas(const struct buf *pem)
 static lapse_result build_response(struct connect *connect, const struct lapse_points_found *found,
                                    struct lapse_error *error)
 {
-    struct buf pem;
+    struct certificate_file pem;
     connect->response = connection_strings_build(found, connect->database, connect->role);
     if (connect->response == NULL)
         return lapse_fail(error, LAPSE_NOT_FOUND,
                           "no database proxy with a valid address serves %s; check the name, or ask an operator to set "
                           "`address` in the proxy's configuration",
                           connect->database);
-    lapse_result result = pem_file_read(connect->exchange->user->credentials.ca_file, false, &pem, error);
+    lapse_result result =
+        certificate_file_read(connect->exchange->user->credentials.ca_file, CERTIFICATE_FILE_CAS, &pem, error);
     if (lapse_is_ok(result) && json_object_set_new(connect->response, "ca_certificate", select_server_cas(&pem)) != 0)
         result = lapse_fail(error, LAPSE_INTERNAL, "the cluster has no CA certificate for servers; inform an operator");
-    buf_free(&pem);
+    certificate_file_free(&pem);
     return result;
 }
 

@@ -8,6 +8,8 @@
 #include "client/integrations/console/applications.h"
 #include "client/integrations/console/browser_address.h"
 #include "client/integrations/console/console.h"
+#include "net/tls/certificate_file.h"
+#include "net/tls/pem_file.h"
 
 /* Selects the runtime directory of a systemd service, or else the directory of the profiles, which is created if
  * necessary. */
@@ -42,7 +44,9 @@ static lapse_result check_sso_config(const struct console_options *options, stru
     if (options->sso.login == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "--public needs --login ADDRESS, the address of the cluster's login port");
-    return browser_address_validate_proxies(options->sso.proxies, error);
+    const lapse_result result = certificate_file_check_library_cas(options->sso.ca_file, error);
+    return lapse_is_ok(result) ? browser_address_validate_proxies(options->sso.proxies, error)
+                               : pem_file_as_argument_error(result, error);
 }
 
 static int cmd_console(struct cli *cli)

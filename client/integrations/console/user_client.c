@@ -1,6 +1,5 @@
 #include "client/integrations/console/user_client.h"
 
-#include <openssl/pem.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -8,7 +7,7 @@
 #include "client/lib/api.h"
 #include "client/lib/client.h"
 #include "net/tls/certificate.h"
-#include "net/tls/pem_file.h"
+#include "net/tls/certificate_file.h"
 
 static char *copy_string(const char *text)
 {
@@ -107,15 +106,10 @@ void user_client_renew(struct user_client *user)
 /* Returns the current certificate, which the caller frees, or NULL if its file cannot be read. */
 static X509 *read_certificate(const struct user_client *user)
 {
-    struct buf pem;
     X509 *certificate = NULL;
-    if (lapse_is_ok(pem_file_read(user->credentials.certificate, false, &pem, NULL))) {
-        BIO *bio = pem_bio(&pem);
-        certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
-        BIO_free(bio);
-    }
-    buf_free(&pem);
-    return certificate;
+    const char *path = user->credentials.certificate;
+    return lapse_is_ok(certificate_file_read_first(path, CERTIFICATE_FILE_CHAIN, &certificate, NULL)) ? certificate
+                                                                                                      : NULL;
 }
 
 struct validity user_client_validity(const struct user_client *user, int64_t *login_ends_s)

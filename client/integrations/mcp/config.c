@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "client/integrations/mcp/limits.h"
+#include "net/tls/certificate_file.h"
 #include "net/tls/pem_file.h"
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
@@ -53,8 +54,8 @@ static const struct setting settings[] = {
      .help = "Name of the MCP server in resource names: mcp/NAME/TOOL"},
     {"server", "url", set_url, MEMBER(url), .fallback = "",
      .accepted = "an http or https URL without a user or password", .help = "URL of the MCP server"},
-    {"server", "ca-file", setting_text, MEMBER(ca_file), .fallback = "",
-     .help = "CA certificates that verify the MCP server (PEM); by default, the system's trust store"},
+    {"server", "ca-file", setting_library_ca_file, MEMBER(ca_file), .accepted = "the path of a PEM file",
+     .fallback = "", .help = "CA certificates that verify the MCP server (PEM); by default, the system's trust store"},
     {"server", "secret-file", setting_text, MEMBER(secret_file), .fallback = "", .live = true,
      .help = "File with the secret that the MCP server requires"},
     {"server", "secret-header", set_name, MEMBER(secret_header), .fallback = "Authorization", .live = true,

@@ -1,11 +1,8 @@
+#include "net/tls/certificate_file.h"
 #include "node/identity/login_port/login_files.h"
 
 #include <inttypes.h>
-#include <openssl/err.h>
-#include <openssl/pem.h>
 #include <string.h>
-
-#include "net/tls/pem_file.h"
 
 static const char *or_else(const char *given, const char *otherwise)
 {
@@ -26,16 +23,11 @@ struct tls_files login_files_signing(const struct config *config)
 
 static lapse_result read_ca_certificates(const char *path, struct buf *out, struct lapse_error *error)
 {
-    lapse_result result = pem_file_read(path, false, out, error);
-    if (!lapse_is_ok(result))
-        return result;
-    BIO *bio = pem_bio(out);
-    X509 *first = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL);
-    if (first == NULL)
-        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s contains no PEM certificate", path);
-    X509_free(first);
-    BIO_free(bio);
-    ERR_clear_error();
+    struct certificate_file file;
+    const lapse_result result = certificate_file_read(path, CERTIFICATE_FILE_CAS, &file, error);
+    *out = file.text;
+    file.text = (struct buf){0};
+    certificate_file_free(&file);
     return result;
 }
 

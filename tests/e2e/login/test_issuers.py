@@ -396,7 +396,7 @@ class Issuers(unittest.TestCase):
                 (f"client-secret-file = {secret}", "chmod 600"),
                 ("timeout = 61s", "at most 60s"),
                 ("url = https://a", "url: unknown setting"),
-                (f"ca-file = {secret}", "no certificate"),
+                (f"ca-file = {secret}", "no PEM CA certificate"),
             ]:
                 config.write_text(f"[corp]\n{line}\n")
                 output = subprocess.run(

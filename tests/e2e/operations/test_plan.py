@@ -94,7 +94,7 @@ class Plan(unittest.TestCase):
         self.plan("--add", "a.org", refused="has no plan yet")
         self.plan("a.org", "a.org", refused="specified twice")
         self.plan("192.0.2.1", refused="--domain")
-        (self.work / "both.pem").write_text("-----BEGIN CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\n")
+        (self.work / "both.pem").write_text("-----BEGIN PRIVATE KEY-----\n-----BEGIN CERTIFICATE-----\n")
         self.plan("a.org", "--external-ca", self.work / "both.pem", refused="no private key")
         self.plan("a.org", "--external-ca", self.work / "missing.pem", refused="cannot open")
         self.assertIn("has no backups yet", self.plan(*HOSTS))

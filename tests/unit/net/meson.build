@@ -11,6 +11,7 @@ unit_programs += {
     'tls/test_tls_watch.c',
   ), proto_dep],
   'tls': [files(
+    'tls/test_certificate_file.c',
     'tls/test_revocations.c',
     'tls/test_tls.c',
     'tls/test_tls_anchors.c',

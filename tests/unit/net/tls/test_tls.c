@@ -493,7 +493,7 @@ Test(tls, unusable_files_are_refused_by_name)
     refuse_files(fixture_files(dir, "nobody"), "nobody.pem");
     files = fixture_files(dir, "user");
     files.ca_file = fixture_path(dir, "user.key");
-    refuse_files(files, "no PEM CA certificate");
+    refuse_files(files, "user.key:1: a CA file must contain no private key");
     files = fixture_files(dir, "user");
     files.certificate = fixture_path(dir, "ca.pem");
     refuse_files(files, "needs a leaf");

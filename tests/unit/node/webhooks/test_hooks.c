@@ -339,8 +339,8 @@ Test(hooks, wrong_settings_are_refused_with_their_line)
         {"[a]\nurl = https://x\nurl = https://y\n", "hooks.conf:3: a: url: is set twice, first in line 2"},
         {"[a]\nurl = https://x\nevents = REVOKED\n[b]\nurl = https://y\n[a]\nevents = DENIED\n",
          "events: is set twice"},
-        {"[a]\nurl = https://x\nca-file = none\n", "no certificate"},
-        {"[a]\nurl = https://x\nca-file = secret\n", "no certificate"},
+        {"[a]\nurl = https://x\nca-file = none\n", "cannot open"},
+        {"[a]\nurl = https://x\nca-file = secret\n", "no PEM CA certificate"},
         {"[a]\nurl = https://x\nsecret-file = pipe\n", "must be a file"},
         {"[a]\nurl = https://x\nsecret-file = .\n", "must be a file"},
         {"[a]\nurl = https://x\nauthorization-file = two-lines\n", "one line"},
@@ -379,8 +379,7 @@ Test(hooks, wrong_settings_are_refused_with_their_line)
         struct lapse_error error;
         write_file("hooks.conf", cases[i].text, 0644);
         lapse_result result = hooks_config_read("hooks.conf", &config, &error);
-        const bool may_be_late =
-            strcmp(cases[i].words, "cannot read") == 0 || strcmp(cases[i].words, "no certificate") == 0;
+        const bool may_be_late = strcmp(cases[i].words, "cannot read") == 0 || strstr(cases[i].text, "ca-file") != NULL;
         expect_eq(result.code, may_be_late ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION, "case %zu", i);
         expect_not_null(strstr(error.message, cases[i].words), "case %zu: %s", i, error.message);
         expect_not_null(strstr(error.message, "hooks.conf"), "case %zu: %s", i, error.message);
