@@ -158,6 +158,39 @@ uint32_t text_escape_next(struct slice *text, char escaped[TEXT_ESCAPED_SIZE])
     return code;
 }
 
+char *text_escape(struct slice text, char *out, size_t size)
+{
+    size_t len = 0;
+    *out = '\0';
+    while (text.len > 0) {
+        char escaped[TEXT_ESCAPED_SIZE];
+        const uint32_t code = text_escape_next(&text, escaped);
+        const char *shown = code == '\n' ? "\\n" : code == '\t' ? "\\t" : escaped;
+        if (len + strlen(shown) >= size)
+            break;
+        len = (size_t)(stpcpy(out + len, shown) - out);
+    }
+    return out;
+}
+
+lapse_result text_escape_json(struct slice json, struct buf *out)
+{
+    lapse_result result = lapse_ok();
+    while (json.len > 0 && lapse_is_ok(result)) {
+        const struct slice start = json;
+        json = slice_skip(json, text_plain_length(json));
+        const uint32_t code = json.len < start.len ? ' ' : consume_character(&json);
+        if (!text_is_hidden(code))
+            result = buf_append(out, start.data, start.len - json.len);
+        else if (code < 0x10000)
+            result = buf_printf(out, "\\u%04x", (unsigned)code);
+        else
+            result = buf_printf(out, "\\u%04x\\u%04x", (unsigned)(0xD7C0 + (code >> 10)),
+                                (unsigned)(0xDC00 | (code & 0x3FF)));
+    }
+    return result;
+}
+
 struct slice text_unescape(struct slice text, uint8_t *out)
 {
     size_t n = 0;

@@ -35,5 +35,10 @@ struct slice text_unescape(struct slice text, uint8_t *out);
  * <U+202E> for a hidden character, or <0xFF> for a byte that is not valid UTF-8. Returns the code point, or UINT32_MAX
  * for such a byte. */
 uint32_t text_escape_next(struct slice *text, char escaped[TEXT_ESCAPED_SIZE]);
+/* Writes the display form of `text` as one line and a NUL, and returns `out`. A newline appears as \n, and a tab as \t.
+ * Omits the characters that do not fit in `size` bytes, which must be at least 1. */
+char *text_escape(struct slice text, char *out, size_t size);
+/* Appends compact JSON, with \uXXXX for each hidden character. Returns RESOURCE_EXHAUSTED if `out` is full. */
+lapse_result text_escape_json(struct slice json, struct buf *out) LAPSE_MUST_USE;
 
 #endif

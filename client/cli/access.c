@@ -134,7 +134,7 @@ static void print_access_ended(const struct cli_access *access, const char *verd
     bool ended = lapse_grant_state_is_terminal(grant->state);
     access_interrupt();
     output_escaped(stderr, "lapse: access to %s", access->resource);
-    fprintf(stderr, " has ended: %s", ended ? lapse_grant_state_name(grant->state) : reason_text(verdict));
+    output_escaped(stderr, " has ended: %s", ended ? lapse_grant_state_name(grant->state) : reason_text(verdict));
     if (ended) {
         print_if_set(" by ", grant->ended_by);
         print_if_set(": ", grant->reason);
@@ -205,8 +205,8 @@ static void print_waiting(const struct cli_access *access, const struct lapse_gr
     else
         print_approvers(grant);
     if (clock_boot_us() - since_us >= REMIND_US)
-        fprintf(stderr, ", since %s", time);
-    fprintf(stderr, "; to approve: lapse approve %s\n", access->grant_id);
+        output_escaped(stderr, ", since %s", time);
+    output_escaped(stderr, "; to approve: lapse approve %s\n", access->grant_id);
 }
 
 /* The progress that has been reported to the user while waiting. */
@@ -223,7 +223,7 @@ static int report_progress(struct cli_access *access, const struct lapse_grant *
                grant->n_approvals != waiting->approvals;
     access->active = grant->state == LAPSE_STATE_ACTIVE;
     if (lapse_grant_state_is_terminal(grant->state)) {
-        fprintf(stderr, "lapse: %s is %s", grant->id, lapse_grant_state_name(grant->state));
+        output_escaped(stderr, "lapse: %s is %s", grant->id, lapse_grant_state_name(grant->state));
         print_if_set(", by ", grant->ended_by);
         const bool by_itself = *grant->ended_by == '\0' && *grant->reason == '\0';
         print_if_set(": ", by_itself ? reason_text(lapse_grant_state_name(grant->state)) : grant->reason);
@@ -357,8 +357,9 @@ static lapse_result reuse_grant(struct cli_access *access, struct lapse_error *e
     /* The grant may be bound to a source network, which only the proxy can check, because it sees the client's
      * address. */
     if (strcmp(decision.verdict, "BINDING_MISSING") == 0)
-        fprintf(stderr, "lapse: grant %s is not used: it is bound to a network, a fingerprint or another identity\n",
-                decision.grant.id);
+        output_escaped(stderr,
+                       "lapse: grant %s is not used: it is bound to a network, a fingerprint or another identity\n",
+                       decision.grant.id);
     lapse_decision_free(&decision);
     return result;
 }
@@ -438,8 +439,8 @@ static bool release_grant(const struct cli_access *access)
     if (lapse_is_ok(result))
         lapse_mutation_free(&done);
     else if (result.code != LAPSE_FAILED_PRECONDITION)
-        fprintf(stderr, "lapse: cannot release grant %s, so it may stay active until its deadline: %s\n",
-                access->grant_id, error.message);
+        output_escaped(stderr, "lapse: cannot release grant %s, so it may stay active until its deadline: %s\n",
+                       access->grant_id, error.message);
     return lapse_is_ok(result) || result.code == LAPSE_FAILED_PRECONDITION;
 }
 
@@ -452,9 +453,9 @@ static bool leave_grant(struct cli_access *access)
     if (was_alone ? access->is_own : shared_grant_leave(access->grant_id, &access->lock))
         is_ok = release_grant(access);
     else if (access->is_own)
-        fprintf(stderr,
-                "lapse: another of your commands is using grant %s, which is released when that command exits\n",
-                access->grant_id);
+        output_escaped(stderr,
+                       "lapse: another of your commands is using grant %s, which is released when that command exits\n",
+                       access->grant_id);
     shared_grant_close(&access->lock);
     return is_ok;
 }

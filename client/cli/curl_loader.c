@@ -17,6 +17,7 @@ CURLUcode curl_url_get(const CURLU *url, CURLUPart part, char **value, unsigned 
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "client/cli/cli.h"
 
 #define LIBCURL_SONAME "libcurl.so.4"
@@ -25,7 +26,7 @@ static void *library;
 
 static void exit_unloadable(void)
 {
-    fprintf(stderr, "lapse: cannot load libcurl: %s. Install libcurl 7.87 or later\n", dlerror());
+    output_escaped(stderr, "lapse: cannot load libcurl: %s. Install libcurl 7.87 or later\n", dlerror());
     _exit(CLI_ERROR);
 }
 

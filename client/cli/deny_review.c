@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "base/text.h"
 #include "client/cli/lists.h"
 #include "client/cli/policy/issuer_yaml.h"
@@ -231,7 +232,7 @@ int deny_review_report(const struct deny_review *review)
             for (const struct deny_entry *issuer = review->entries; issuer < end_of(review); issuer++) {
                 if (!find_gap(review, issuer->after.issuer, &denied, description))
                     continue;
-                fprintf(stderr, "lapse: %s. " DENY_REVIEW_REMEDY "\n", description);
+                output_escaped(stderr, "lapse: %s. " DENY_REVIEW_REMEDY "\n", description);
                 has_new_gap = has_new_gap || is_new_rule;
             }
         }

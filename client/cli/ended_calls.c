@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
@@ -154,7 +155,7 @@ static void print_table(FILE *out, const json_t *calls, const struct call_sum *s
     output_table_print(table, out, "No MCP gateway has reported an interrupted tool call.");
     output_table_free(table);
     if (json_array_size(calls) > 0)
-        fprintf(out, "%s.\n", call_sum_text(sum, text));
+        output_escaped(out, "%s.\n", call_sum_text(sum, text));
     if (sum->advisory != NULL)
         output_escaped(out, "ADVISORY: %s\n", sum->advisory);
 }
@@ -179,7 +180,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
         if (read && cli_output(cli) == CLI_JSON) {
             output_json_line(cli->out, json_incref(call));
         } else if (read && cli_output(cli) == CLI_ID) {
-            fprintf(cli->out, "%s\n", audit_hex(call, "id", id));
+            output_escaped(cli->out, "%s\n", audit_hex(call, "id", id));
         }
     }
     if (read && cli_output(cli) == CLI_TABLE && (always || json_array_size(calls) > 0))

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/escaped_output.h"
 #include "base/openssl_check.h"
 #include "client/cli/command.h"
 #include "client/lib/program/init.h"
@@ -31,7 +32,8 @@ static int execute_program(const char *name, const char *install_hint, char *con
     char path[PATH_MAX];
     cli_executable_path(name, path);
     execv(path, argv);
-    fprintf(stderr, "lapse: cannot execute %s: %s. %s. " SAME_DIRECTORY "\n", path, strerror(errno), install_hint);
+    output_escaped(stderr, "lapse: cannot execute %s: %s. %s. " SAME_DIRECTORY "\n", path, strerror(errno),
+                   install_hint);
     return CLI_ERROR;
 }
 
@@ -54,7 +56,7 @@ void cli_print_missing_executable(FILE *out, const struct cli_command *command)
         return;
     cli_executable_path(format_executable_name(command, name), path);
     if (access(path, F_OK) != 0)
-        fprintf(out, "\nThis command requires %s, which is not installed.\n%s.\n", path, command->install_hint);
+        output_escaped(out, "\nThis command requires %s, which is not installed.\n%s.\n", path, command->install_hint);
 }
 
 /* Returns the arguments of `lapse-NAME ...` as those of `lapse NAME ...`. The caller frees the array. */
@@ -88,7 +90,7 @@ int cli_executable_main(int argc, char **argv, int (*run)(struct cli *cli))
     init_run_as_pid_one();
     signal(SIGPIPE, SIG_IGN);
     if (argc == 2 && strcmp(argv[1], "--version") == 0) {
-        printf("%s %s\n", format_executable_name(cli_commands[0], name), lapse_version());
+        output_escaped(stdout, "%s %s\n", format_executable_name(cli_commands[0], name), lapse_version());
         return cli_flush(stdout, CLI_OK);
     }
     if (argc == 0 || strcmp(basename(argv[0]), format_executable_name(cli_commands[0], name)) != 0)

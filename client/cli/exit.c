@@ -72,10 +72,12 @@ static void print_error(enum lapse_code code, const char *message, const char *e
         struct buf text;
         buf_init(&text, LIMIT_HTTP_BODY);
         CHECK(lapse_is_ok(json_of_text(slice_str(message), &text)));
-        fprintf(stderr, "{\"code\":%d,\"message\":%.*s}", (int)code, (int)text.len, (const char *)text.data);
+        fprintf(stderr, "{\"code\":%d,\"message\":", (int)code);
+        fwrite(text.data, 1, text.len, stderr);
+        fputc('}', stderr);
         buf_free(&text);
     } else {
-        fprintf(stderr, "%slapse: ", log_priority(LOG_ERROR));
+        output_escaped(stderr, "%slapse: ", log_priority(LOG_ERROR));
         output_text(stderr, message);
         output_text(stderr, ending);
     }
@@ -95,7 +97,7 @@ static void print_advice(const struct cli *cli, const struct lapse_error *error,
             about.request_id = last_call.request_id;
     const bool is_open = cli_exit_code(error->code) == CLI_UNAVAILABLE; /* The change may have been applied. */
     if (is_open && reason_advice("UNKNOWN", &about, advice))
-        fprintf(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
+        output_escaped(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
     /* An outcome means that the cluster has responded, and is waiting for enforcement points. */
     if (is_open && (cli_given(cli, "stale") || error_has_outcome(error)))
         return;
@@ -109,7 +111,7 @@ static void print_advice(const struct cli *cli, const struct lapse_error *error,
         !is_open && suggested != NULL && strncmp(suggested + 6, command->name, strlen(command->name)) == 0;
     /* Prefer the cluster's own message if it names a command. */
     if (!is_the_same && strstr(error->message, "lapse ") == NULL)
-        fprintf(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
+        output_escaped(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
 }
 
 int cli_fail_outcome(const struct lapse_error *error, enum lapse_outcome outcome)
@@ -161,7 +163,7 @@ int cli_usage_error(const struct cli *cli, const char *format, ...)
     if (cli->command == NULL)
         fprintf(stderr, "Try: lapse --help\n");
     else
-        fprintf(stderr, "Try: lapse %s --help\n", cli->command->name);
+        output_escaped(stderr, "Try: lapse %s --help\n", cli->command->name);
     return CLI_USAGE;
 }
 

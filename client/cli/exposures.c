@@ -5,7 +5,9 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "base/limits.h"
+#include "base/shell.h"
 #include "proto/command/exposure.h"
 
 /* Maximum number of subjects that a row names. */
@@ -58,14 +60,15 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
 {
     const char *remedy = find_remedy(exposure);
     const char *check = "verify";
-    char wait[128] = "", selector[LIMIT_POINT_ID + 32];
-    (void)snprintf(selector, sizeof selector, "%" PRIu64, exposure->id);
+    char wait[128] = "", quoted_selector[SHELL_QUOTED_SIZE(LIMIT_POINT_ID) + 32];
+    (void)snprintf(quoted_selector, sizeof quoted_selector, "%" PRIu64, exposure->id);
     /* An absent point's exposure also covers other users' grants, which an attestation by ID resolves too. */
     if (exposure->kind == LAPSE_EXPOSURE_ABSENT && exposure->widened) {
         check = "verify that no user has a session or role from this point";
     } else if (exposure->kind == LAPSE_EXPOSURE_ABSENT) {
         check = "verify that a subject has no session or role from this point";
-        (void)snprintf(selector, sizeof selector, "--point %s --subject PRINCIPAL", exposure->point);
+        (void)snprintf(quoted_selector, sizeof quoted_selector, "--point %s --subject PRINCIPAL",
+                       SHELL_WORD(exposure->point, "POINT"));
     }
     if (exposure->attest_ms != 0)
         (void)snprintf(wait, sizeof wait, "wait until %s", output_time(exposure->attest_ms, now_ms).text);
@@ -75,7 +78,7 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
     else
         output_table_cell(table, "%s%s%s%s%s and run `lapse exposures resolve %s --reason TEXT`",
                           remedy == NULL ? "" : remedy, remedy == NULL ? "" : "; or ", wait,
-                          *wait == '\0' ? "" : "; or ", check, selector);
+                          *wait == '\0' ? "" : "; or ", check, quoted_selector);
 }
 
 static void add_exposure(struct output_table *table, const void *item, int64_t now_ms)
@@ -139,7 +142,7 @@ int exposures_report_grant(struct cli *cli, const char *grant_id)
         if (exposure_outcome((enum exposure_kind)list.exposures[i].kind) == OUTCOME_FAILED)
             code = CLI_FAILED;
     if (list.n_exposures > 0) {
-        fprintf(stderr, "lapse: existing sessions of grant %s may be open:\n", grant_id);
+        output_escaped(stderr, "lapse: existing sessions of grant %s may be open:\n", grant_id);
         exposures_print(stderr, list.exposures, list.n_exposures, list.time_ms);
     }
     lapse_exposure_list_free(&list);

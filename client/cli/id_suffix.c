@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/records/record_search.h"
 #include "client/cli/command.h"
@@ -157,7 +158,7 @@ static lapse_result resolve_argument(struct cli *cli, const char *placeholder, c
     if (!lapse_is_ok(result))
         return result;
     *text = search->candidates[0];
-    fprintf(stderr, "lapse: %s is %s\n", search->suffix, *text);
+    output_escaped(stderr, "lapse: %s is %s\n", search->suffix, *text);
     return lapse_ok();
 }
 

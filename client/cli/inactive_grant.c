@@ -62,11 +62,11 @@ void inactive_grant_print(FILE *out, const struct inactive_grant *inactive, int6
     output_escaped(out, "%s %s", clauses[inactive->state].noun, inactive->id);
     if (!lapse_grant_state_is_terminal(inactive->state))
         fputs(inactive->is_current ? " is" : " was", out);
-    fprintf(out, " %s", clauses[inactive->state].predicate);
+    output_escaped(out, " %s", clauses[inactive->state].predicate);
     if (*inactive->ended_by != '\0')
         output_escaped(out, " by %s", inactive->ended_by);
     if (inactive->ended_ms != 0)
-        fprintf(out, " at %s", output_time(inactive->ended_ms, now_ms).text);
+        output_escaped(out, " at %s", output_time(inactive->ended_ms, now_ms).text);
     if (*inactive->reason != '\0')
         output_escaped(out, ": %s", inactive->reason);
 }

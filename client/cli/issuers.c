@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/escaped_output.h"
 #include "client/rpc.h"
 
 /* Timeout for testing an issuer at one node. It is longer than the node's default timeout for the identity provider. */
@@ -22,9 +23,9 @@ static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try
         result = lapse_try_issuer(client, args, TRY_MS, &trial, &error);
     bool ok = !lapse_is_ok(result) || trial.error[0] == '\0';
     if (result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_DEADLINE_EXCEEDED)
-        fprintf(stderr, "lapse: the issuer was not tested from %s, which is not responding\n", endpoint);
+        output_escaped(stderr, "lapse: the issuer was not tested from %s, which is not responding\n", endpoint);
     else if (!ok)
-        fprintf(stderr, "lapse: node %" PRIu64 ": %s\n", trial.node_id, trial.error);
+        output_escaped(stderr, "lapse: node %" PRIu64 ": %s\n", trial.node_id, trial.error);
     if (lapse_is_ok(result))
         lapse_issuer_trial_free(&trial);
     lapse_client_free(client);

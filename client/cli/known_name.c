@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "base/suggest.h"
 #include "client/rpc.h"
 #include "proto/policy/login.h"
@@ -120,11 +121,12 @@ static int check_kind(struct cli *cli, const char *member)
     if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
         return cli_fail(&error);
     const char *domains = status.domains[0] != '\0' ? status.domains : "DOMAIN";
-    fprintf(stderr,
-            "lapse: no certificate can have the name %s, so these roles would have no effect. A workload is identified "
-            "by its SPIFFE ID.\nDid you mean spiffe://%.*s/%.*s/%s?\nNothing was changed. If the name is correct, "
-            "repeat the command with --yes.\n",
-            member, (int)strcspn(domains, " "), domains, (int)(colon - member), member, colon + 1);
+    output_escaped(
+        stderr,
+        "lapse: no certificate can have the name %s, so these roles would have no effect. A workload is identified "
+        "by its SPIFFE ID.\nDid you mean spiffe://%.*s/%.*s/%s?\nNothing was changed. If the name is correct, "
+        "repeat the command with --yes.\n",
+        member, (int)strcspn(domains, " "), domains, (int)(colon - member), member, colon + 1);
     lapse_cluster_status_free(&status);
     return CLI_NO_MATCH;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/escaped_output.h"
 #include "client/cli/known_name.h"
 #include "client/rpc.h"
 #include "proto/grant/lock.h"
@@ -115,9 +116,9 @@ static lapse_result print_item(void *arg, const void *item, int64_t now_ms, stru
         fprintf(out, "%" PRIu64 "\n", *(const uint64_t *)id);
     } else if (printing->list->id_type == CLI_ID_BYTES) {
         char hex[CLI_ID_HEX_SIZE];
-        fprintf(out, "%s\n", cli_id_hex(*(const struct lapse_bytes *)id, hex));
+        output_escaped(out, "%s\n", cli_id_hex(*(const struct lapse_bytes *)id, hex));
     } else {
-        fprintf(out, "%s\n", *(const char *const *)id);
+        output_escaped(out, "%s\n", *(const char *const *)id);
     }
     if (++printing->n == form->limit || ferror(out))
         return lapse_fail(error, LAPSE_CANCELLED, "the limit was reached");

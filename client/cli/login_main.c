@@ -8,6 +8,7 @@
 #include "base/crash.h"
 #include "base/replace_file.h"
 #include "base/sha256.h"
+#include "base/shell.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/cli/output.h"
@@ -104,19 +105,19 @@ static void print_login(struct cli *cli, const char *name, const struct login_do
         return;
     }
     if (cli_output(cli) == CLI_ID) {
-        fprintf(cli->out, "%s\n", done->subject);
+        output_escaped(cli->out, "%s\n", done->subject);
         return;
     }
-    fprintf(cli->out, "You are %s, logged in until %s\n", done->subject,
-            value_format_moment(done->until_ms, false, until));
+    output_escaped(cli->out, "You are %s, logged in until %s\n", done->subject,
+                   value_format_moment(done->until_ms, false, until));
     if (done->groups[0] != '\0')
-        fprintf(cli->out, "Groups: %s\n", done->groups);
+        output_escaped(cli->out, "Groups: %s\n", done->groups);
     if (done->groups_omitted > 0)
         fprintf(stderr,
                 "lapse: ignored %" PRIu32 " of your groups: their names are invalid, or you have too many groups\n",
                 done->groups_omitted);
     if (cli->profiles.in_use == NULL || strcmp(cli->profiles.in_use, name) != 0)
-        fprintf(stderr, "To use this cluster from now on: lapse profile use %s\n", name);
+        output_escaped(stderr, "To use this cluster from now on: lapse profile use %s\n", SHELL_WORD(name, "NAME"));
 }
 
 /* Finds the certificate in --cert and --key, or in the profile in use. */

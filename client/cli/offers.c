@@ -9,7 +9,9 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/escaped_output.h"
 #include "base/minmax.h"
+#include "base/shell.h"
 #include "client/cli/lists.h"
 #include "proto/grant/grant.h"
 
@@ -40,12 +42,10 @@ static void describe_approval(const struct lapse_access_preview *access_preview,
     }
 }
 
-/* Returns whether a name is safe in a command line. Enforcement points choose these names, so a name must not contain
- * shell metacharacters or look like a flag. */
+/* Returns whether a name, which an enforcement point has chosen, can be used in a command line without quotes. */
 static bool is_plain(const char *name)
 {
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%:=";
-    return name[strspn(name, plain)] == '\0' && name[0] != '-' && name[0] != '=';
+    return *name != '\0' && strcmp(SHELL_WORD(name, ""), name) == 0;
 }
 
 struct listing {
@@ -89,8 +89,8 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
     if (listing->command[0] != '\0' || !offer->connectable || !(has || can_request) || !is_plain(offer->resource))
         return lapse_ok();
     const int64_t minutes = longest_ms / 60000;
-    cstr_append(listing->command, sizeof listing->command, "lapse connect %s --action %s", offer->resource,
-                offer->action);
+    cstr_append(listing->command, sizeof listing->command, "lapse connect %s --action %s",
+                SHELL_WORD(offer->resource, "RESOURCE"), SHELL_WORD(offer->action, "ACTION"));
     if (can_request)
         cstr_append(listing->command, sizeof listing->command, " --duration %d%s --reason \"WHY\"%s",
                     (int)(minutes == 0   ? longest_ms / 1000
@@ -117,7 +117,7 @@ static lapse_result print_name(void *arg, const void *item, int64_t now_ms, stru
     if (!is_plain(name) || strcmp(name, names->last) == 0 ||
         (names->resource != NULL && !resource_covers(slice_str(names->resource), slice_str(offer->resource))))
         return lapse_ok();
-    fprintf(names->out, "%s\n", name);
+    output_escaped(names->out, "%s\n", name);
     (void)snprintf(names->last, sizeof names->last, "%s", name);
     return lapse_ok();
 }
@@ -184,7 +184,7 @@ int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_
     int code = find_offer(cli, &(struct lapse_find_offer_args){.resource = resource, .connectable = true}, &found);
     if (code == CLI_OK && found.n_actions == 0) {
         if (found.message[0] == '\0') /* If `found.message` is not empty, it has already been printed. */
-            fprintf(stderr, "lapse: %s is not in the list of databases that you may open\n", resource);
+            output_escaped(stderr, "lapse: %s is not in the list of databases that you may open\n", resource);
         fputs("Nothing was requested. `lapse connect` lists the databases that you may open. For any other resource, "
               "specify --action.\n",
               stderr);

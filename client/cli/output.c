@@ -1,7 +1,6 @@
 #include "client/cli/output.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -15,39 +14,16 @@
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
 
-void output_escaped(FILE *out, const char *format, ...)
-{
-    char *text;
-    va_list args;
-    va_start(args, format);
-    const int len = vasprintf(&text, format, args);
-    va_end(args);
-    CHECK(len >= 0 && *format != '\0');
-    const bool ends_line = format[strlen(format) - 1] == '\n';
-    text[len - ends_line] = '\0';
-    output_text(out, text);
-    fputs(ends_line ? "\n" : "", out);
-    free(text);
-}
-
 /* --- JSON --------------------------------------------------------------------------------------------------------- */
 
 /* Prints JSON with \uXXXX for characters that a terminal would hide or reorder. */
 static void put_json(FILE *out, struct slice json)
 {
-    while (json.len > 0 && text_has_hidden(json)) {
-        char escaped[TEXT_ESCAPED_SIZE];
-        struct slice rest = json;
-        uint32_t code = text_escape_next(&rest, escaped);
-        if (!text_is_hidden(code))
-            fputs(escaped, out);
-        else if (code < 0x10000)
-            fprintf(out, "\\u%04x", (unsigned)code);
-        else
-            fprintf(out, "\\u%04x\\u%04x", (unsigned)(0xD7C0 + (code >> 10)), (unsigned)(0xDC00 | (code & 0x3FF)));
-        json = rest;
-    }
-    fwrite(json.data, 1, json.len, out);
+    struct buf escaped;
+    buf_init(&escaped, json.len * sizeof "\\u0000");
+    CHECK(lapse_is_ok(text_escape_json(json, &escaped)));
+    fwrite(escaped.data, 1, escaped.len, out);
+    buf_free(&escaped);
     fputc('\n', out);
 }
 
@@ -109,13 +85,13 @@ static void print_state(FILE *out, enum lapse_grant_state state)
 {
     const char *name = lapse_grant_state_name(state);
     if (!isatty(fileno(out)))
-        fputs(name, out);
+        output_text(out, name);
     else
-        fprintf(out, "\033[%dm%s\033[0m",
-                state == LAPSE_STATE_ACTIVE    ? 32
-                : state == LAPSE_STATE_PENDING ? 33
-                                               : 1,
-                name);
+        output_escaped(out, "\033[%dm%s\033[0m",
+                       state == LAPSE_STATE_ACTIVE    ? 32
+                       : state == LAPSE_STATE_PENDING ? 33
+                                                      : 1,
+                       name);
 }
 
 /* --- A grant ------------------------------------------------------------------------------------------------------ */
@@ -286,7 +262,7 @@ static void print_attributes(FILE *out, const struct lapse_grant *grant)
 
 void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
 {
-    fprintf(out, "%s  ", grant->id);
+    output_escaped(out, "%s  ", grant->id);
     print_state(out, grant->state);
     fputc('\n', out);
     output_line(out, "subject", grant->subject);
@@ -337,9 +313,9 @@ static bool ends_task(const struct cli *cli, const struct lapse_mutation *done)
 
 static void print_task_ended(const struct cli *cli, const struct lapse_mutation *done)
 {
-    fprintf(cli->out, "task %s has ended, with %" PRIu64 " %s\n",
-            done->grant.task_root ? done->grant.task_id : cli->operands[0], done->barrier.grants,
-            done->barrier.grants == 1 ? "grant or request" : "grants and requests");
+    output_escaped(cli->out, "task %s has ended, with %" PRIu64 " %s\n",
+                   done->grant.task_root ? done->grant.task_id : cli->operands[0], done->barrier.grants,
+                   done->barrier.grants == 1 ? "grant or request" : "grants and requests");
 }
 
 void output_mutation(struct cli *cli, const struct lapse_mutation *done, const char *request_id)
@@ -347,7 +323,7 @@ void output_mutation(struct cli *cli, const struct lapse_mutation *done, const c
     if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_mutation, done, request_id);
     else if (cli_output(cli) == CLI_ID)
-        fprintf(cli->out, "%s\n", ends_task(cli, done) ? cli->operands[0] : done->grant.id);
+        output_escaped(cli->out, "%s\n", ends_task(cli, done) ? cli->operands[0] : done->grant.id);
     else if (ends_task(cli, done))
         print_task_ended(cli, done);
     else
@@ -379,7 +355,7 @@ void output_advice(FILE *out, const char *code, const struct reason_case *about)
     char advice[REASON_MESSAGE_SIZE];
     (void)reason_advice(code, about, advice);
     if (*advice != '\0')
-        fprintf(out, "%s\n", advice);
+        output_escaped(out, "%s\n", advice);
 }
 
 void output_receipt_counts(FILE *out, const struct lapse_barrier *barrier)
@@ -399,7 +375,7 @@ void output_receipt_counts(FILE *out, const struct lapse_barrier *barrier)
     for (size_t i = 0; i < ARRAY_LEN(counts); i++) {
         if (counts[i].n == 0)
             continue;
-        fprintf(out, "%s%" PRIu32 " %s", separator, counts[i].n, counts[i].label);
+        output_escaped(out, "%s%" PRIu32 " %s", separator, counts[i].n, counts[i].label);
         separator = ", ";
     }
     if (*separator == '\0')
@@ -408,10 +384,11 @@ void output_receipt_counts(FILE *out, const struct lapse_barrier *barrier)
 
 void output_barrier(FILE *out, const struct lapse_barrier *barrier)
 {
-    fprintf(out, "revocation %" PRIu64 "  %s\n", barrier->id,
-            barrier->untracked ? "not tracked: too many revocations are open" : output_outcome(barrier->outcome));
+    output_escaped(out, "revocation %" PRIu64 "  %s\n", barrier->id,
+                   barrier->untracked ? "not tracked: too many revocations are open"
+                                      : output_outcome(barrier->outcome));
     if (output_has_exposures(barrier) && barrier->first_outcome != barrier->outcome)
-        fprintf(out, "  first outcome   %s\n", output_outcome(barrier->first_outcome));
+        output_escaped(out, "  first outcome   %s\n", output_outcome(barrier->first_outcome));
     if (barrier->exposures > 0)
         fprintf(out, "  exposures       %" PRIu32 " open\n", barrier->exposures);
     output_line(out, "grant", barrier->grant_id);
@@ -451,11 +428,11 @@ int output_change(struct cli *cli, const char *name, const char *what, struct la
     if (cli_output(cli) == CLI_JSON) {
         output_json_response(cli->out, &schema_change, done, cli_request_id());
     } else if (cli_output(cli) == CLI_ID) {
-        fprintf(cli->out, "%s\n", name);
+        output_escaped(cli->out, "%s\n", name);
     } else {
         output_text(cli->out, name);
-        fprintf(cli->out, " %s, at revision %" PRIu64 "%s\n", what, done->revision,
-                done->replayed ? " (result of an earlier call with this request-id)" : "");
+        output_escaped(cli->out, " %s, at revision %" PRIu64 "%s\n", what, done->revision,
+                       done->replayed ? " (result of an earlier call with this request-id)" : "");
         if (done->barrier.points > 0 || output_has_exposures(&done->barrier))
             output_barrier(cli->out, &done->barrier);
     }

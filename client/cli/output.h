@@ -11,9 +11,6 @@
 #include "client/lib/text/output_table.h"
 #include "client/rpc.h"
 
-/* Like fprintf, but escapes the result as output_text does. A newline at the end of `format` is not escaped. */
-void output_escaped(FILE *out, const char *format, ...) LAPSE_PRINTF(2, 3);
-
 /* Prints `json` as one line, and releases it. Does not flush. */
 void output_json_line(FILE *out, json_t *json);
 /* Prints a message as one line of JSON, in the format of client/lib/text/message_json.h. */

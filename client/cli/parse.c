@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/shell.h"
 #include "base/suggest.h"
 
 #define WORDS_MAX 3
@@ -231,7 +232,7 @@ static lapse_result unknown_command(int argc, char *const *argv, struct lapse_er
         size_t first = strcspn(command->name, " ");
         if (strlen(typed) == first && strncmp(typed, command->name, first) == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s requires a subcommand, for example: lapse %s",
-                              typed, command->name);
+                              SHELL_WORD(typed, "COMMAND"), command->name);
         suggest_offer(&suggestion, command->name);
     }
     const char *best = suggest_name(&suggestion);

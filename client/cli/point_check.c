@@ -1,15 +1,17 @@
 #include "client/cli/point_check.h"
 
+#include "base/escaped_output.h"
+
 void check_print_fault(void *arg, const char *where, const char *fault)
 {
     const struct cli *cli = arg;
-    (void)fprintf(cli->out, "%s: %s\n", where, fault);
+    output_escaped(cli->out, "%s: %s\n", where, fault);
 }
 
 int check_finish(const struct cli *cli, uint32_t n_faults, const char *success)
 {
     if (n_faults == 0)
-        fprintf(cli->out, "%s\n", success);
+        output_escaped(cli->out, "%s\n", success);
     return n_faults == 0 ? CLI_OK : CLI_ERROR;
 }
 

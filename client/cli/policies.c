@@ -195,9 +195,9 @@ static lapse_result report_if_unmatched(void *arg, struct slice *name, const cha
         return result;
     ARRAY_GROW(unmatched->reported, unmatched->n_reported, unmatched->capacity);
     unmatched->reported[unmatched->n_reported++] = mem_strdup(text);
-    fprintf(stderr, "%s: %s: %s ", unmatched->policy, field,
-            principal_is_group(canonical) ? "no user who has logged in is a member of"
-                                          : "no principal with a role is named");
+    output_escaped(stderr, "%s: %s: %s ", unmatched->policy, field,
+                   principal_is_group(canonical) ? "no user who has logged in is a member of"
+                                                 : "no principal with a role is named");
     output_escaped(stderr, "%s\n", text);
     return result;
 }

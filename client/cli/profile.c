@@ -11,6 +11,7 @@
 #include "base/private_file.h"
 #include "base/replace_file.h"
 #include "base/settings.h"
+#include "base/shell.h"
 #include "base/suggest.h"
 
 #define FILE_PATH_SIZE (PROFILE_PATH_SIZE + 16)
@@ -138,8 +139,8 @@ static lapse_result check_owner(const char *path, const struct stat *file, struc
                           path);
     if (!file_is_private(path, file))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s: other users can read or change the file; run: chmod 600 %s%s", path, path,
-                          file_group_hint(file));
+                          "%s: other users can read or change the file; run: chmod 600 %s%s", path,
+                          SHELL_WORD(path, "FILE"), file_group_hint(file));
     return lapse_ok();
 }
 
@@ -245,7 +246,7 @@ lapse_result profiles_add(struct profiles *profiles, const struct profile *profi
     if (profile_named(profiles, profile->name) != NULL)
         return lapse_fail(error, LAPSE_ALREADY_EXISTS,
                           "profile %s already exists; choose another name, or run: lapse profile remove %s",
-                          profile->name, profile->name);
+                          profile->name, SHELL_WORD(profile->name, "NAME"));
     for (const struct setting *setting = profile_settings; setting->key != NULL; setting++) {
         const char *value = value_of(setting, profile);
         if (value != NULL && !slice_is_text(slice_str(value), false))

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/escaped_output.h"
 #include "base/log_queue.h"
 #include "client/lib/program/supervisor.h"
 #include "client/lib/program/program.h"
@@ -32,9 +33,10 @@ static bool monitor_access(struct run *run)
         char end[DURATION_END_SIZE];
         duration_format_end((run->access->until_us - clock_boot_us()) / 1000, end);
         access_interrupt();
-        fprintf(stderr,
-                "lapse: access expires within a minute, at %s; to request more time: lapse extend %s --reason WHY\n",
-                end, run->access->grant_id);
+        output_escaped(
+            stderr,
+            "lapse: access expires within a minute, at %s; to request more time: lapse extend %s --reason WHY\n", end,
+            run->access->grant_id);
     }
     run->warned = soon;
     return true;

@@ -1,6 +1,7 @@
 #include "client/cli/supervision.h"
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "client/rpc.h"
 
 struct description {
@@ -52,7 +53,7 @@ void supervision_print(FILE *out, uint32_t units)
 {
     for (; units != 0; units &= units - 1) {
         const struct description *description = describe_lowest(units);
-        fprintf(out, "\nSupervised: %s.\nNot supervised: %s.\n", description->supervised, description->outside);
+        output_escaped(out, "\nSupervised: %s.\nNot supervised: %s.\n", description->supervised, description->outside);
     }
     fflush(out);
 }

@@ -63,8 +63,8 @@ text_lib = static_library('lapse-text',
     'text/output_table.c',
     'text/value.c',
   ),
-  implicit_include_directories: false, dependencies: [client_dep, json_dep])
-text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, json_dep])
+  implicit_include_directories: false, dependencies: [client_dep, json_dep, utf8proc_dep])
+text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, json_dep, utf8proc_dep])
 
 # Supervision of programs that must be terminated when their access ends.
 program_dep = declare_dependency(link_with: static_library('lapse-program', files(

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/private_file.h"
+#include "base/shell.h"
 #include "net/host_port.h"
 #include "node/config/bootstrap.h"
 
@@ -28,8 +29,8 @@ static lapse_result check_key(const char *path, struct lapse_error *error)
     struct stat status;
     if (stat(path, &status) == 0 && !file_is_private(path, &status))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "tls.key: %s is accessible to other users; run: chmod 600 %s%s", path, path,
-                          file_group_hint(&status));
+                          "tls.key: %s is accessible to other users; run: chmod 600 %s%s", path,
+                          SHELL_WORD(path, "FILE"), file_group_hint(&status));
     return lapse_ok();
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "base/shell.h"
 #include "node/handlers/handlers_internal.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "store/exposures.h"
@@ -152,7 +153,7 @@ void barrier_respond_pending(struct core_call *call, const struct barrier *barri
         (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                          "PENDING: %s at revision %" PRIu64
                          "; its grants are still being revoked: see `lapse barrier %s`",
-                         call->state.wait.verb, barrier->id, name);
+                         call->state.wait.verb, barrier->id, SHELL_WORD(name, "ID"));
         return;
     }
     begin_names(&names, PENDING_REST_BYTES);
@@ -166,7 +167,7 @@ void barrier_respond_pending(struct core_call *call, const struct barrier *barri
     const char *text = end_names(&names, open > named ? open - named : 0, rest);
     (void)lapse_fail(&call->error, LAPSE_DEADLINE_EXCEEDED,
                      "PENDING: %s at revision %" PRIu64 "; not confirmed by %s%s: see `lapse barrier %s`",
-                     call->state.wait.verb, barrier->id, text, rest, name);
+                     call->state.wait.verb, barrier->id, text, rest, SHELL_WORD(name, "ID"));
     buf_free(&names.text);
 }
 

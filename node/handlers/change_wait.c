@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
+#include "base/shell.h"
 #include "node/handlers/barrier_wait.h"
 #include "node/handlers/handlers_internal.h"
 #include "proto/api/codec.h"
@@ -40,8 +41,8 @@ static void respond_as_held(struct core_call *call, struct slice hold)
 {
     (void)lapse_fail(&call->error, LAPSE_ABORTED,
                      "HELD: committed at revision %" PRIu64 ", but grants that depended on it are still active, "
-                     "because a mass revocation awaits confirmation: see `lapse lifecycle show %.*s`",
-                     call->revision, (int)hold.len, (const char *)hold.data);
+                     "because a mass revocation awaits confirmation: see `lapse lifecycle show %s`",
+                     call->revision, SHELL_SLICE(hold, "HOLD"));
     respond_as_pending(call);
 }
 

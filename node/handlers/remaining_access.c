@@ -1,5 +1,6 @@
 /* Lists the access that remains close to a revocation or lock, as far as the caller may read it. */
 #include "base/check.h"
+#include "base/shell.h"
 #include "node/handlers/handlers_internal.h"
 #include "proto/model.h"
 #include "store/remaining_access.h"
@@ -19,15 +20,9 @@ static void append_string(struct buf *buf, struct slice string)
 
 static void format_command(const char *id, struct slice to_lock, struct buf *command)
 {
-    if (to_lock.len == 0) {
-        append_string(command, slice_str("lapse revoke "));
-        append_string(command, slice_str(id));
-        return;
-    }
-    append_string(command, slice_str("lapse lock resource '"));
-    for (size_t i = 0; i < to_lock.len; i++)
-        append_string(command, to_lock.data[i] == '\'' ? slice_str("'\\''") : slice_of(to_lock.data + i, 1));
-    append_string(command, slice_str("'"));
+    CHECK(lapse_is_ok(to_lock.len == 0
+                          ? buf_printf(command, "lapse revoke %s", id)
+                          : buf_printf(command, "lapse lock resource %s", SHELL_SLICE(to_lock, "RESOURCE"))));
 }
 
 static void put_grant(struct wire_writer *writer, const struct grant *grant, struct slice to_lock)

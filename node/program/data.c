@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <sysexits.h>
 
+#include "base/escaped_output.h"
 #include "node/config/bootstrap.h"
 #include "raft/log/disk.h"
 #include "raft/log/log.h"
@@ -144,7 +145,7 @@ int lapsed_init(int n, char **args)
               "point. The key cannot be added later: for production, initialize new directories with --recovery-key\n",
               stderr);
     cluster_plan_id(&plan, cluster);
-    printf("cluster %s: node %" PRIu64 " of %u in %s\n", cluster, node_id, plan.n_members, data_dir);
+    output_escaped(stdout, "cluster %s: node %" PRIu64 " of %u in %s\n", cluster, node_id, plan.n_members, data_dir);
     return EX_OK;
 }
 
@@ -161,7 +162,8 @@ int lapsed_join(int n, char **args)
     (void)umask(077);
     if (!lapse_is_ok(bootstrap_newcomer(cluster, id, data_dir, &error)))
         return error.code == LAPSE_INVALID_ARGUMENT ? lapsed_misused("join", &error) : lapsed_fail(&error);
-    printf(
+    output_escaped(
+        stdout,
         "node %" PRIu64
         " in %s is ready to join cluster %s. Set node.join, start the node, then run: lapse cluster add-node %" PRIu64
         " HOST:PORT\n",
@@ -189,10 +191,10 @@ int lapsed_verify(int n, char **args)
         disk->ops->destroy(disk);
     if (!lapse_is_ok(result))
         return lapsed_fail(&error);
-    printf("%s: no errors found%s\n", data_dir,
-           ids.was_copied
-               ? "; however, it is a copy, so a node refuses to start with it: see lapsed confirm-move --help"
-               : "");
+    output_escaped(stdout, "%s: no errors found%s\n", data_dir,
+                   ids.was_copied
+                       ? "; however, it is a copy, so a node refuses to start with it: see lapsed confirm-move --help"
+                       : "");
     return EX_OK;
 }
 
@@ -226,6 +228,6 @@ int lapsed_confirm_move(int n, char **args)
         disk->ops->destroy(disk);
     if (!lapse_is_ok(result))
         return lapsed_fail(&error);
-    printf("%s: move confirmed; you can start the node\n", data_dir);
+    output_escaped(stdout, "%s: move confirmed; you can start the node\n", data_dir);
     return EX_OK;
 }

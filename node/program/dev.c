@@ -21,7 +21,9 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/escaped_output.h"
 #include "base/private_file.h"
+#include "base/shell.h"
 #include "net/pki/pki.h"
 #include "node/config/bootstrap.h"
 #include "node/program/signals.h"
@@ -98,15 +100,6 @@ static lapse_result write_file(const char *path, const struct buf *text, struct 
     if (file != NULL && fclose(file) != 0)
         written = false;
     return written ? lapse_ok() : lapse_fail(error, LAPSE_UNAVAILABLE, "cannot write %s: %s", path, strerror(errno));
-}
-
-/* Appends a string in single quotes for the shell. An embedded quote becomes '\''. */
-static lapse_result append_quoted(struct buf *out, const char *text)
-{
-    lapse_result result = buf_append(out, "'", 1);
-    for (; *text != '\0' && lapse_is_ok(result); text++)
-        result = *text == '\'' ? buf_append(out, "'\\''", 4) : buf_append(out, text, 1);
-    return lapse_is_ok(result) ? buf_append(out, "'", 1) : result;
 }
 
 /* --- Certificates ------------------------------------------------------------------------------------------------- */
@@ -239,36 +232,34 @@ static lapse_result seed_roles(struct node *node, struct lapse_error *error)
 /* `user` is the base name of the certificate that the commands present. */
 static lapse_result append_exports(struct buf *out, const struct dev *dev, uint16_t port, const char *user)
 {
-    char path[CONFIG_PATH_SIZE + 16];
+    char path[CONFIG_PATH_SIZE + 16], quoted[SHELL_QUOTED_SIZE(sizeof path)];
     const char *const files[][2] = {{"CA_FILE", "ca.pem"}, {"CERTIFICATE", ".pem"}, {"KEY", ".key"}};
     lapse_result result = buf_printf(out, "export LAPSE_ENDPOINTS=127.0.0.1:%u\n", (unsigned)port);
     for (size_t i = 0; i < ARRAY_LEN(files) && lapse_is_ok(result); i++) {
         (void)snprintf(path, sizeof path, "%s/%s%s", dev->pki, files[i][1][0] == '.' ? user : "", files[i][1]);
-        result = buf_printf(out, "export LAPSE_%s=", files[i][0]);
-        if (lapse_is_ok(result))
-            result = append_quoted(out, path);
-        if (lapse_is_ok(result))
-            result = buf_append(out, "\n", 1);
+        CHECK(shell_quote(slice_str(path), quoted, sizeof quoted));
+        result = buf_printf(out, "export LAPSE_%s=%s\n", files[i][0], quoted);
     }
     return result;
 }
 
 static void print_cheat_sheet(const struct dev *dev, const struct node_ports *ports, const struct buf *exports)
 {
-    struct buf pki;
-    buf_init(&pki, 8 * CONFIG_PATH_SIZE);
-    CHECK(lapse_is_ok(append_quoted(&pki, dev->pki)));
-    int len = (int)pki.len;
-    const char *dir = (const char *)pki.data;
-    printf("Lapse is ready: one node, for development, in %s\n\n"
-           "In another terminal (or: . %s):\n%.*s\n"
-           "Then request access as dev1 and approve it as oncall (operator and proxy1 also have certificates):\n"
-           "  GRANT=$(lapse request --resource db/prod/orders --action read --duration 15m \\\n"
-           "      --reason 'restore order 4711' --output id)\n"
-           "  lapse approve \"$GRANT\" --cert %.*s/oncall.pem --key %.*s/oncall.key\n"
-           "  lapse get \"$GRANT\"\n\n",
-           dev->dir, dev->env, (int)exports->len, (const char *)exports->data, len, dir, len, dir);
-    buf_free(&pki);
+    const char *quoted_dir = SHELL_WORD(dev->pki, "PKI-DIRECTORY");
+    output_escaped(stdout, "Lapse is ready: one node, for development, in %s\n\nIn another terminal (or: . %s):\n",
+                   dev->dir, SHELL_WORD(dev->env, "ENVIRONMENT-FILE"));
+    for (struct slice rest = buf_slice(exports); rest.len > 0;) {
+        const struct slice line = slice_cut(&rest, '\n');
+        output_escaped(stdout, "%.*s\n", (int)line.len, (const char *)line.data);
+    }
+    output_escaped(
+        stdout,
+        "\nThen request access as dev1 and approve it as oncall (operator and proxy1 also have certificates):\n"
+        "  GRANT=$(lapse request --resource db/prod/orders --action read --duration 15m \\\n"
+        "      --reason 'restore order 4711' --output id)\n"
+        "  lapse approve \"$GRANT\" --cert %s/oncall.pem --key %s/oncall.key\n"
+        "  lapse get \"$GRANT\"\n\n",
+        quoted_dir, quoted_dir);
     if (ports->client != DEV_PORT && !port_is_free(DEV_PORT))
         printf("Port %u is already in use, so this node listens on %u.\n", DEV_PORT, (unsigned)ports->client);
     if (ports->http != 0)

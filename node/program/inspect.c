@@ -4,6 +4,7 @@
 #include <sysexits.h>
 
 #include "base/clock.h"
+#include "base/escaped_output.h"
 #include "node/program/lapsed.h"
 #include "raft/consensus/members.h"
 #include "raft/log/backup_file.h"
@@ -23,7 +24,7 @@ const char lapsed_inspect_help[] =
 
 static void print_hex(const char *title, const uint8_t *bytes, size_t n)
 {
-    printf("%-9s", title);
+    output_escaped(stdout, "%-9s", title);
     for (size_t i = 0; i < n; i++)
         printf("%02x", bytes[i]);
     printf("\n");
@@ -35,8 +36,8 @@ static void print_members(const struct snapshot_meta *meta)
     if (!lapse_is_ok(members_decode(blob_slice(meta->configuration), &members, NULL)))
         return; /* The backup passed verification, so data that cannot be decoded was written by another version. */
     for (uint32_t i = 0; i < members.n; i++)
-        printf("%-9s%" PRIu64 "=%s%s\n", i == 0 ? "members" : "", members.list[i].id, members.list[i].address,
-               members.list[i].role == REPLICA_VOTER ? "" : " (non-voting)");
+        output_escaped(stdout, "%-9s%" PRIu64 "=%s%s\n", i == 0 ? "members" : "", members.list[i].id,
+                       members.list[i].address, members.list[i].role == REPLICA_VOTER ? "" : " (non-voting)");
 }
 
 static void print_backup(const struct snapshot_meta *meta, const struct store *store)
@@ -44,10 +45,10 @@ static void print_backup(const struct snapshot_meta *meta, const struct store *s
     struct slice cluster = store_cluster(store);
     struct store_digest digest = store_digest(store);
     char time[CLOCK_TEXT_SIZE];
-    printf("cluster  %.*s\n", (int)cluster.len, (const char *)cluster.data);
+    output_escaped(stdout, "cluster  %.*s\n", (int)cluster.len, (const char *)cluster.data);
     printf("epoch    %" PRIu64 "\n", store_epoch(store));
     printf("revision %" PRIu64 "\n", store_revision(store));
-    printf("time     %s\n", clock_utc_text(store_time_ms(store) / 1000, time));
+    output_escaped(stdout, "time     %s\n", clock_utc_text(store_time_ms(store) / 1000, time));
     printf("digest   %016" PRIx64 "%016" PRIx64 "\n", digest.words[0], digest.words[1]);
     print_hex("audit", store_chain_head(store)->hash, CHAIN_HASH_BYTES);
     print_members(meta);

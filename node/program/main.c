@@ -7,8 +7,10 @@
 
 #include "base/check.h"
 #include "base/crash.h"
+#include "base/escaped_output.h"
 #include "base/log.h"
 #include "base/openssl_check.h"
+#include "base/shell.h"
 #include "base/suggest.h"
 
 static const struct command {
@@ -54,14 +56,14 @@ int lapsed_exit_code(enum lapse_code code)
 
 int lapsed_fail(const struct lapse_error *error)
 {
-    fprintf(stderr, "%slapsed: %s\n", log_priority(LOG_ERROR), error->message);
+    output_escaped(stderr, "%slapsed: %s\n", log_priority(LOG_ERROR), error->message);
     return lapsed_exit_code(error->code);
 }
 
 int lapsed_misused(const char *command, const struct lapse_error *error)
 {
-    fprintf(stderr, "%slapsed: %s\nTry: lapsed %s%s--help\n", log_priority(LOG_ERROR), error->message,
-            command == NULL ? "" : command, command == NULL ? "" : " ");
+    output_escaped(stderr, "%slapsed: %s\nTry: lapsed %s%s--help\n", log_priority(LOG_ERROR), error->message,
+                   command == NULL ? "" : command, command == NULL ? "" : " ");
     return EX_USAGE;
 }
 
@@ -96,7 +98,7 @@ int main(int argc, char **argv)
     if (strpbrk(argv[1], "/.") != NULL) {
         (void)lapse_fail(&error, LAPSE_INVALID_ARGUMENT,
                          "\"%s\" is not a command. If it is the configuration file, run: lapsed --config %s", argv[1],
-                         argv[1]);
+                         SHELL_WORD(argv[1], "FILE"));
         return lapsed_misused(NULL, &error);
     }
     struct suggestion nearest = {.typed = argv[1]};

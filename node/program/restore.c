@@ -7,7 +7,9 @@
 #include <sysexits.h>
 
 #include "base/clock.h"
+#include "base/escaped_output.h"
 #include "base/random.h"
+#include "base/shell.h"
 #include "node/audit/db/audit_db.h"
 #include "node/config/bootstrap.h"
 #include "node/program/lapsed.h"
@@ -81,10 +83,10 @@ static void print_base(const struct epoch_base *base)
     const char *own = base->state.identity.cluster;
     bool named = strcmp(own, CLUSTER_ID_UNFINISHED) != 0;
     struct slice cluster = named ? slice_str(own) : store_cluster(base->store);
-    printf("cluster   %.*s, node %" PRIu64 "\n", (int)cluster.len, (const char *)cluster.data,
-           base->state.identity.node_id);
+    output_escaped(stdout, "cluster   %.*s, node %" PRIu64 "\n", (int)cluster.len, (const char *)cluster.data,
+                   base->state.identity.node_id);
     printf("revision  %" PRIu64 "\n", store_revision(base->store));
-    printf("time      %s\n", clock_utc_text(store_time_ms(base->store) / 1000, time));
+    output_escaped(stdout, "time      %s\n", clock_utc_text(store_time_ms(base->store) / 1000, time));
     const struct store_digest digest = store_digest(base->store);
     printf("digest    %016" PRIx64 "%016" PRIx64 "\n", digest.words[0], digest.words[1]);
     /* Print the term of the last entry, because a log that ends in a later term is more up to date than a longer log
@@ -127,16 +129,18 @@ static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, cons
         result = epoch_begin(base, &epoch, cluster, error);
     if (!lapse_is_ok(result))
         return result;
-    printf("\nThis is now cluster %s, with node %" PRIu64 " as its only member. %s\n"
-           "1. Ensure that no node of the previous cluster starts again.\n"
-           "2. Start this node. It serves only operators. Review the policies, roles and locks.\n"
-           "3. lapse cluster open --export DIR --old-nodes-stopped --recovery-key FILE\n"
-           "   DIR is the directory of `lapse audit backup`. Without it, the locks, offboardings, revocations and\n"
-           "   removals since %s are lost. First repeat any that DIR does not contain.\n"
-           "4. Add more nodes: lapsed join --cluster %s ...\n",
-           cluster, base->state.identity.node_id,
-           plan->keep_grants ? "Existing grants remain active." : "All grants are revoked when the node starts.",
-           plan->from != NULL ? "the backup" : "the revision shown above", cluster);
+    output_escaped(
+        stdout,
+        "\nThis is now cluster %s, with node %" PRIu64 " as its only member. %s\n"
+        "1. Ensure that no node of the previous cluster starts again.\n"
+        "2. Start this node. It serves only operators. Review the policies, roles and locks.\n"
+        "3. lapse cluster open --export DIR --old-nodes-stopped --recovery-key FILE\n"
+        "   DIR is the directory of `lapse audit backup`. Without it, the locks, offboardings, revocations and\n"
+        "   removals since %s are lost. First repeat any that DIR does not contain.\n"
+        "4. Add more nodes: lapsed join --cluster %s ...\n",
+        cluster, base->state.identity.node_id,
+        plan->keep_grants ? "Existing grants remain active." : "All grants are revoked when the node starts.",
+        plan->from != NULL ? "the backup" : "the revision shown above", SHELL_WORD(cluster, "CLUSTER"));
     return result;
 }
 

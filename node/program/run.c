@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 
 const char lapsed_run_help[] =
     "Usage: lapsed [--config FILE] [--SETTING VALUE]...     run a node\n"
@@ -120,9 +121,11 @@ static int run_configured(struct cli_flags *flags)
             return lapsed_fail(&error);
         puts("the configuration is valid");
         if (lapsed_has_no_data(config.data_dir))
-            printf("%s is still empty: run lapsed init (new cluster) or lapsed join (existing cluster) before starting "
-                   "the node\n",
-                   config.data_dir);
+            output_escaped(
+                stdout,
+                "%s is still empty: run lapsed init (new cluster) or lapsed join (existing cluster) before starting "
+                "the node\n",
+                config.data_dir);
         return EX_OK;
     }
     if (!lapse_is_ok(config_check(&config, &error)))

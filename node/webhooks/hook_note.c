@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/duration.h"
+#include "base/shell.h"
 #include "base/text.h"
 #include "proto/grant/lock.h"
 
@@ -149,9 +150,10 @@ static void add_name(struct hook_note *note, const char *label, const char *text
     add_identifier(note, text);
 }
 
-/* Adds a link to the console's page about `id`. Without a console, adds `command` and, unless it is NULL, `other`. */
+/* Adds a link to the console's page about `id`. Without a console, adds `command` and, unless it is NULL,
+ * `other_command`. */
 static void add_link(struct hook_note *note, const char *console, const char *page, const char *id, const char *label,
-                     const char *command, const char *other)
+                     const char *command, const char *other_command)
 {
     char text[URL_SIZE];
     if (*console != '\0') {
@@ -161,12 +163,12 @@ static void add_link(struct hook_note *note, const char *console, const char *pa
         return;
     }
     begin_line(note, label);
-    (void)snprintf(text, sizeof text, "lapse %s %s", command, id);
+    (void)snprintf(text, sizeof text, "lapse %s %s", command, SHELL_WORD(id, "NAME"));
     add_identifier(note, text);
-    if (other == NULL)
+    if (other_command == NULL)
         return;
     add_words(note, " or ");
-    (void)snprintf(text, sizeof text, "lapse %s %s", other, id);
+    (void)snprintf(text, sizeof text, "lapse %s %s", other_command, SHELL_WORD(id, "NAME"));
     add_identifier(note, text);
 }
 

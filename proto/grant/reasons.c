@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/text.h"
+#include "base/shell.h"
 
 #define REQUEST "lapse request --resource RESOURCE --action ACTION --duration 15m --reason WHY"
 #define REQUEST_AGAIN "Request access again: " REQUEST
@@ -136,21 +136,10 @@ const char *reason_point_failure(const char *code)
  * for example, a link determines the resource. */
 static bool add_value(char *out, size_t *len, const char *value)
 {
-    /* fish interprets backslashes within quotes. */
-    if (value == NULL || *value == '\0' || *value == '-' || !slice_is_text(slice_str(value), false) ||
-        text_has_hidden(slice_str(value)) || strchr(value, '\\') != NULL)
+    const size_t end = REASON_MESSAGE_SIZE - TABLE_STRING_BYTES;
+    if (*len >= end || shell_suggest(slice_str(value), NULL, out + *len, end - *len) == NULL)
         return false;
-    const size_t n = strlen(value);
-    const bool quotes = strspn(value, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:+@/%") < n;
-    size_t needed = n + 2;
-    for (size_t i = 0; i < n; i++)
-        needed += value[i] == '\'' ? 3 : 0;
-    if (*len + needed > REASON_MESSAGE_SIZE - TABLE_STRING_BYTES)
-        return false;
-    *len += (size_t)sprintf(out + *len, "%s", quotes ? "'" : "");
-    for (; *value != '\0'; value++)
-        *len += (size_t)sprintf(out + *len, *value == '\'' ? "'\\''" : "%c", *value);
-    *len += (size_t)sprintf(out + *len, "%s", quotes ? "'" : "");
+    *len += strlen(out + *len);
     return true;
 }
 

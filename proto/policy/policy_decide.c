@@ -11,6 +11,7 @@
  * A fallback rule does not apply to a resource that an ordinary rule overlaps. Otherwise a request that fails the
  * ordinary rule would fall through to the fallback rule. */
 #include "base/arrays.h"
+#include "base/shell.h"
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -486,8 +487,8 @@ static lapse_result add_how_to_widen(lapse_result result, const struct policy *p
         return result;
     const size_t len = strlen(error->message);
     if (!cstr_append(error->message, sizeof error->message,
-                     ". To allow more, an operator can edit the policy: lapse policy show %.*s", (int)policy->name.len,
-                     (const char *)policy->name.data))
+                     ". To allow more, an operator can edit the policy: lapse policy show %s",
+                     SHELL_SLICE(policy->name, "POLICY")))
         error->message[len] = '\0';
     return result;
 }

@@ -11,6 +11,7 @@
  */
 #include "store/lifecycle/scim_resources.h"
 
+#include "base/shell.h"
 #include "store/changes/events.h"
 #include "store/grants/mover_queue.h"
 #include "store/identity/accounts.h"
@@ -196,10 +197,12 @@ static lapse_result check_activation(struct apply *apply, const struct change *c
     if (leaver == NULL || leavers_read(leaver).state == LEAVER_RETURNING ||
         (enables && count_inactive(apply->store, change->client.name, external_id) == 1))
         return lapse_ok();
+    char word[100]; /* A longer word would be truncated with the message. */
     return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                       "the account with this externalId was disabled through another or a deleted SCIM user; an "
-                      "operator must run `lapse scim enable %.*s %.*s`, and then retry the request",
-                      TRUNCATED(change->client.issuer), TRUNCATED(external_id));
+                      "operator must run `lapse scim enable %s %s`, and then retry the request",
+                      SHELL_SLICE(change->client.issuer, "ISSUER"),
+                      shell_suggest(external_id, "EXTERNAL-ID", word, sizeof word));
 }
 
 static struct object encode_resource(struct store *store, const struct scim_resource *resource)

@@ -18,18 +18,6 @@
 
 /* --- The message -------------------------------------------------------------------------------------------------- */
 
-static lapse_result add_escaped(struct buf *out, const char *text)
-{
-    char escaped[TEXT_ESCAPED_SIZE];
-    lapse_result result = lapse_ok();
-    struct slice rest = slice_str(text);
-    while (rest.len > 0 && lapse_is_ok(result)) {
-        (void)text_escape_next(&rest, escaped);
-        result = buf_append(out, escaped, strlen(escaped));
-    }
-    return result;
-}
-
 static lapse_result add_left(struct buf *out, int64_t left_ms)
 {
     int64_t minutes = (left_ms + 30000) / 60000;
@@ -45,12 +33,10 @@ static lapse_result add_end(struct buf *out, const struct lapse_guard_terminatio
     if (failure != NULL)
         return buf_printf(out, " is interrupted, because this host's agent %s. This session is terminated now.",
                           failure);
-    lapse_result result = buf_printf(out, " has ended: %s", reason_text(ending->reason));
-    if (lapse_is_ok(result) && *ending->detail != '\0')
-        result = buf_append(out, ": ", 2);
-    if (lapse_is_ok(result))
-        result = add_escaped(out, ending->detail);
-    return lapse_is_ok(result) ? buf_printf(out, ". This session is terminated now.") : result;
+    char detail[LIMIT_LOCAL_MESSAGE / 2];
+    return buf_printf(out, " has ended: %s%s%s. This session is terminated now.", reason_text(ending->reason),
+                      *ending->detail == '\0' ? "" : ": ",
+                      text_escape(slice_str(ending->detail), detail, sizeof detail));
 }
 
 static lapse_result add_advice(struct buf *out, const struct agent_check_request *check,

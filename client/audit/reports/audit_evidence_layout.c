@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "base/shell.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/audit_evidence.h"
 #include "client/audit/reports/calls.h"
@@ -121,7 +122,7 @@ static void add_summarized_sessions(struct layout *layout, const json_t *documen
         layout_add(layout, BLOCK_PARAGRAPH,
                    "All of these sessions ended in time and without a failure. To list them, run: lapse evidence %s "
                    "--all-sessions",
-                   audit_text(document, "evidence"));
+                   SHELL_WORD(audit_text(document, "evidence"), "ID"));
 }
 
 /* --- A task ------------------------------------------------------------------------------------------------------- */

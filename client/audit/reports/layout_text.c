@@ -7,18 +7,16 @@
 #include "client/audit/reports/layout.h"
 #include "client/lib/text/output_table.h"
 
-static void print_line(FILE *out, const char *before, const char *text, const char *after)
+static void print_line(FILE *out, const char *before, const char *text)
 {
-    fputs(before, out);
-    output_text(out, text);
-    fprintf(out, "%s\n", after);
+    output_escaped(out, "%s%s\n", before, text);
 }
 
 /* Prints each cell from `first` on as an indented line. */
 static void print_items(FILE *out, const struct layout_block *block, size_t first)
 {
     for (size_t i = first; i < block->n_cells; i++)
-        print_line(out, "  ", block->cells[i].text, "");
+        print_line(out, "  ", block->cells[i].text);
 }
 
 static void print_facts(FILE *out, const struct layout_block *block)
@@ -30,7 +28,7 @@ static void print_facts(FILE *out, const struct layout_block *block)
         fputs("  ", out);
         output_text(out, block->cells[i].text);
         fprintf(out, "%*s", (int)(width - (int64_t)strlen(block->cells[i].text)), "");
-        print_line(out, "  ", block->cells[i + 1].text, "");
+        print_line(out, "  ", block->cells[i + 1].text);
     }
 }
 
@@ -62,7 +60,7 @@ static void print_timeline(FILE *out, const struct layout_block *block)
         output_text(out, row[1].text);
         fputs("  ", out);
         output_text(out, row[2].text);
-        print_line(out, *row[3].text == '\0' ? "" : ": ", row[3].text, "");
+        print_line(out, *row[3].text == '\0' ? "" : ": ", row[3].text);
     }
 }
 
@@ -70,21 +68,21 @@ static void print_block(FILE *out, const struct layout_block *block)
 {
     switch (block->kind) {
     case BLOCK_TITLE:
-        print_line(out, "", block->cells[0].text, "");
+        print_line(out, "", block->cells[0].text);
         print_items(out, block, 1);
         break;
     case BLOCK_SECTION:
-        print_line(out, "\n== ", block->cells[0].text, "");
+        output_escaped(out, "\n== %s\n", block->cells[0].text);
         break;
     case BLOCK_SUBSECTION:
-        print_line(out, "\n-- ", block->cells[0].text, "");
+        output_escaped(out, "\n-- %s\n", block->cells[0].text);
         break;
     case BLOCK_PARAGRAPH:
-        print_line(out, "", block->cells[0].text, "");
+        print_line(out, "", block->cells[0].text);
         break;
     case BLOCK_VERDICT:
     case BLOCK_FOOTER:
-        print_line(out, "\n", block->cells[0].text, "");
+        output_escaped(out, "\n%s\n", block->cells[0].text);
         print_items(out, block, 1);
         break;
     case BLOCK_LIST:

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/shell.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/lib/text/message_json.h"
 #include "client/lib/text/value.h"
@@ -43,21 +44,15 @@ static FILE *text_open(char **text, size_t *size)
     return out;
 }
 
-/* Quotes a word for the shell. Control characters become spaces, so that each command is one line. */
+/* Writes one shell word. Control characters become spaces, so that each command is one line. */
 static void put_word(FILE *out, const char *text)
 {
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%+=:,./_-";
-    if (*text != '\0' && text[strspn(text, plain)] == '\0') {
-        fputs(text, out);
-        return;
-    }
-    fputc('\'', out);
-    for (; *text != '\0'; text++)
-        if (*text == '\'')
-            fputs("'\\''", out);
-        else
-            fputc((unsigned char)*text < ' ' ? ' ' : *text, out);
-    fputc('\'', out);
+    const size_t size = SHELL_QUOTED_SIZE(strlen(text));
+    char *word = mem_alloc(size);
+    CHECK(shell_quote(slice_str(text), word, size));
+    for (const char *at = word; *at != '\0'; at++)
+        fputc((unsigned char)*at < ' ' ? ' ' : *at, out);
+    free(word);
 }
 
 static void put_flag(FILE *out, const char *flag, const char *value)
@@ -97,7 +92,7 @@ static void restore_roles(FILE *out, const json_t *before, const json_t *now)
     fputs("lapse cluster roles set ", out);
     put_word(out, audit_text(before != NULL ? before : now, "member"));
     json_array_foreach (audit_member(before, "roles"), i, role) {
-        fprintf(out, " %s", json_string_value(role));
+        fprintf(out, " %s", SHELL_WORD(json_string_value(role), "ROLE"));
     }
     put_list(out, " --scope ", audit_member(before, "scope"));
     if (audit_member(before, "expires_ms") != NULL) {
@@ -160,7 +155,7 @@ static void restore_lock(FILE *out, const json_t *before, const json_t *now)
     if (audit_member(before, "offboarded") != NULL)
         fputs("lapse offboard ", out);
     else
-        fprintf(out, "lapse lock %.*s ", (int)strcspn(name, ":"), name);
+        fprintf(out, "lapse lock %s ", SHELL_SLICE(slice_of(name, strcspn(name, ":")), "KIND"));
     put_word(out, audit_text(before, "target"));
     put_flag(out, "reason", audit_text(before, "reason"));
     fputs(" --yes", out);
@@ -173,18 +168,18 @@ static void describe_policy(FILE *out, const json_t *object)
     fprintf(out, "version %" PRId64, audit_number(object, "version"));
 }
 
-/* A policy's name needs no quoting and is a valid file name: letters, digits, "-", "_" and ".". */
+/* A policy's name is a valid file name: letters, digits, "-", "_" and ".". */
 static void restore_policy(FILE *out, const json_t *before, const json_t *now)
 {
-    const char *name = audit_text(before != NULL ? before : now, "name");
+    const char *quoted = SHELL_WORD(audit_text(before != NULL ? before : now, "name"), "POLICY");
     int64_t version = audit_number(before, "version");
     if (before == NULL)
-        fprintf(out, "lapse policy remove %s", name);
+        fprintf(out, "lapse policy remove %s", quoted);
     else
         fprintf(out,
                 "lapse policy show %s --version %" PRId64 " >%s-%" PRId64 ".yaml && lapse policy apply %s-%" PRId64
                 ".yaml",
-                name, version, name, version, name, version);
+                quoted, version, quoted, version, quoted, version);
 }
 
 /* --- Eligibility -------------------------------------------------------------------------------------------------- */
@@ -201,10 +196,10 @@ static void restore_eligibility(FILE *out, const json_t *before, const json_t *n
 {
     char until[VALUE_TIME_SIZE];
     if (before == NULL) {
-        fprintf(out, "lapse eligibility remove %s", audit_text(now, "name"));
+        fprintf(out, "lapse eligibility remove %s", SHELL_WORD(audit_text(now, "name"), "NAME"));
         return;
     }
-    fprintf(out, "lapse eligibility put %s", audit_text(before, "name"));
+    fprintf(out, "lapse eligibility put %s", SHELL_WORD(audit_text(before, "name"), "NAME"));
     put_flag(out, "member", audit_text(before, "member"));
     put_list(out, " --resource ", audit_member(before, "resources"));
     put_list(out, " --action ", audit_member(before, "actions"));
@@ -237,7 +232,7 @@ static int put_domains(FILE *out, int n, const char *what, const char *domains, 
     char *copy = mem_strdup(domains), *rest = NULL;
     for (const char *domain = strtok_r(copy, " ", &rest); domain != NULL; domain = strtok_r(NULL, " ", &rest))
         if (!has_domain(others, domain))
-            fprintf(out, "%slapse cluster domains %s %s", n++ == 0 ? "" : " && ", what, domain);
+            fprintf(out, "%slapse cluster domains %s %s", n++ == 0 ? "" : " && ", what, SHELL_WORD(domain, "DOMAIN"));
     free(copy);
     return n;
 }
@@ -259,9 +254,9 @@ static void describe_issuer(FILE *out, const json_t *object)
 static void restore_issuer(FILE *out, const json_t *before, const json_t *now)
 {
     if (before == NULL)
-        fprintf(out, "lapse issuer remove %s --accounts", audit_text(now, "name"));
+        fprintf(out, "lapse issuer remove %s --accounts", SHELL_WORD(audit_text(now, "name"), "NAME"));
     else
-        fprintf(out, "lapse issuer apply %s.yaml", audit_text(before, "name"));
+        fprintf(out, "lapse issuer apply %s.yaml", SHELL_WORD(audit_text(before, "name"), "NAME"));
 }
 
 static void describe_account(FILE *out, const json_t *object)

@@ -188,8 +188,8 @@ static int cmd_account_move(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:i, s:i}", "moved", (int)moving.moved, "left", (int)moving.left));
     else
-        fprintf(cli->out, "%" PRIu32 " account%s of %s moved to %s\n", moving.moved, moving.moved == 1 ? "" : "s",
-                cli->operands[0], moving.to);
+        output_escaped(cli->out, "%" PRIu32 " account%s of %s moved to %s\n", moving.moved,
+                       moving.moved == 1 ? "" : "s", cli->operands[0], moving.to);
     return outcome_worst(moving.left > 0 ? CLI_INCOMPLETE : CLI_OK, side_effects_await(cli, &moving.effects));
 }
 

@@ -99,8 +99,8 @@ static void print_record(void *arg, const struct lapse_audit_record *record)
         output_escaped(cli->out, "%s\n", audit_text(event, "grant.id"));
         json_decref(event);
     } else {
-        fprintf(cli->out, "%8" PRIu64 "  %-24s  %-21s ", record->revision,
-                audit_clock(audit_number(event, "time_ms"), clock), type_of(event, number));
+        output_escaped(cli->out, "%8" PRIu64 "  %-24s  %-21s ", record->revision,
+                       audit_clock(audit_number(event, "time_ms"), clock), type_of(event, number));
         output_text(cli->out, *audit_text(event, "actor") == '\0' ? "(clock)" : audit_text(event, "actor"));
         print_about(cli->out, event);
         fputc('\n', cli->out);
@@ -408,11 +408,12 @@ static void print_verdict(FILE *out, const struct audit_verdict *v)
 {
     char clock[AUDIT_CLOCK_SIZE];
     output_escaped(out, "cluster %s", v->cluster);
-    fprintf(out, ": records %" PRIu64 " to %" PRIu64 ", %" PRIu64 " in all, form one chain without a gap, up to %s\n",
-            v->first, v->last, v->records, audit_clock(v->last_ms, clock));
+    output_escaped(out,
+                   ": records %" PRIu64 " to %" PRIu64 ", %" PRIu64 " in all, form one chain without a gap, up to %s\n",
+                   v->first, v->last, v->records, audit_clock(v->last_ms, clock));
     if (v->signed_to > 0)
-        fprintf(out, "signed up to record %" PRIu64 " by node %" PRIu64 " at %s\n", v->signed_to, v->signed_by,
-                audit_clock(v->signed_ms, clock));
+        output_escaped(out, "signed up to record %" PRIu64 " by node %" PRIu64 " at %s\n", v->signed_to, v->signed_by,
+                       audit_clock(v->signed_ms, clock));
     if (v->signed_to < v->last)
         fprintf(out,
                 "NOT SIGNED: records %" PRIu64 " to %" PRIu64 ": the creator of this file could have forged them\n",

@@ -192,12 +192,12 @@ static int remove_oldest(const char *folder, int64_t keep)
     struct dirent **names = NULL;
     int n = scandir(folder, &names, is_backup, alphasort), code = n < 0 ? CLI_INCOMPLETE : CLI_OK;
     if (n < 0)
-        fprintf(stderr, "lapse: cannot list the old backups in %s: %s\n", folder, strerror(errno));
+        output_escaped(stderr, "lapse: cannot list the old backups in %s: %s\n", folder, strerror(errno));
     for (int i = 0; i < n; i++) {
         char path[PATH_MAX];
         if (i < n - keep && snprintf(path, sizeof path, "%s/%s", folder, names[i]->d_name) < (int)sizeof path &&
             unlink(path) != 0) {
-            fprintf(stderr, "lapse: cannot remove %s: %s\n", path, strerror(errno));
+            output_escaped(stderr, "lapse: cannot remove %s: %s\n", path, strerror(errno));
             code = CLI_INCOMPLETE;
         }
         free(names[i]);
@@ -219,11 +219,11 @@ static void print_backup(struct cli *cli, const struct backup *backup)
                                    revision_json(whole->revision), "time_ms", (json_int_t)whole->time_ms, "live_grants",
                                    (json_int_t)whole->live_grants, "bytes", (json_int_t)whole->size));
     else if (cli_output(cli) == CLI_ID)
-        fprintf(out, "%s\n", backup->path);
+        output_escaped(out, "%s\n", backup->path);
     else
-        fprintf(out, "Revision %" PRIu64 " of %s, %" PRIu64 " live grant%s, %" PRIu64 " bytes: %s\n", whole->revision,
-                value_format_moment(whole->time_ms, false, time), whole->live_grants,
-                whole->live_grants == 1 ? "" : "s", whole->size, backup->path);
+        output_escaped(out, "Revision %" PRIu64 " of %s, %" PRIu64 " live grant%s, %" PRIu64 " bytes: %s\n",
+                       whole->revision, value_format_moment(whole->time_ms, false, time), whole->live_grants,
+                       whole->live_grants == 1 ? "" : "s", whole->size, backup->path);
 }
 
 /* Confirms the backup to a node, and returns an exit code. The backup is valid even if this fails. */
@@ -234,8 +234,9 @@ static int confirm_backup(struct cli *cli, const struct backup *backup)
     struct lapse_error error;
     if (lapse_is_ok(lapse_confirm_backup(cli->client, &args, cli->timeout_ms, &confirmation, &error)))
         return CLI_OK;
-    fprintf(stderr, "lapse: no node could record the backup, so lapse_last_backup_timestamp_seconds is unchanged: %s\n",
-            error.message);
+    output_escaped(stderr,
+                   "lapse: no node could record the backup, so lapse_last_backup_timestamp_seconds is unchanged: %s\n",
+                   error.message);
     return CLI_INCOMPLETE;
 }
 

@@ -112,7 +112,7 @@ static int wait_until_settled(struct cli *cli, struct lapse_mutation *done)
     struct lapse_grant_view view;
     struct lapse_error error;
     if (cli_output(cli) == CLI_TABLE)
-        fprintf(stderr, "Waiting for a decision on request %s.\n", done->grant.id);
+        output_escaped(stderr, "Waiting for a decision on request %s.\n", done->grant.id);
     while (!is_settled(&done->grant, done->time_ms)) {
         nanosleep(&(struct timespec){0, WAIT_POLL_MS * 1000000L}, NULL);
         struct lapse_get_args args = {done->grant.id};

@@ -92,8 +92,8 @@ static int serve_other_clients(struct connect *connect, const struct relay *rela
                                         "database", connect->access.resource, "user", connect->access.actions[0],
                                         "password", password));
     else
-        fprintf(out, "host      localhost\nport      %u\ndatabase  %s\nuser      %s\npassword  %s\n", relay_port(relay),
-                connect->access.resource, connect->access.actions[0], password);
+        output_escaped(out, "host      localhost\nport      %u\ndatabase  %s\nuser      %s\npassword  %s\n",
+                       relay_port(relay), connect->access.resource, connect->access.actions[0], password);
     fflush(out);
     fputs("lapse: listening until you press Ctrl-C or access ends\n", stderr);
     return run_nothing(&connect->access);
@@ -150,7 +150,7 @@ static int connect_through_proxy(struct connect *connect)
     if (n > 0) {
         code = run_relay(connect, proxies, n);
     } else {
-        fprintf(
+        output_escaped(
             stderr,
             "lapse: no database proxy serves %s; start `lapse proxy` for it, with an address in its configuration\n",
             connect->access.resource);

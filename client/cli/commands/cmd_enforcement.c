@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/duration.h"
+#include "base/escaped_output.h"
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/ended_calls.h"
@@ -205,7 +206,7 @@ static void print_revocation(struct revocation *revocation, bool has_matched)
     else if (cli_output(cli) == CLI_TABLE && has_matched)
         output_revocation(cli, done);
     else if (cli_output(cli) == CLI_ID && !revocation->is_bulk)
-        fprintf(cli->out, "%s\n", revocation->outcome.grant_id);
+        output_escaped(cli->out, "%s\n", revocation->outcome.grant_id);
 }
 
 /* Waits for the outcome of `revocation->done`, and prints it. Returns an exit code. */

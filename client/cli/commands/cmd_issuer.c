@@ -6,6 +6,7 @@
 
 #include "base/bom.h"
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "client/cli/command.h"
 #include "client/cli/deny_review.h"
 #include "client/cli/issuers.h"
@@ -158,13 +159,13 @@ static int print_identity(struct cli *cli, const struct issuer_identity *identit
                                              "responsible", identity->responsible));
         return CLI_OK;
     }
-    fprintf(cli->out, "%s\n", identity->subject);
+    output_escaped(cli->out, "%s\n", identity->subject);
     for (uint32_t i = 0; i < identity->n_groups && cli_output(cli) == CLI_TABLE; i++)
-        fprintf(cli->out, "  %s\n", identity->groups[i]);
+        output_escaped(cli->out, "  %s\n", identity->groups[i]);
     for (uint32_t i = 0; i < identity->n_claims && cli_output(cli) == CLI_TABLE; i++)
-        fprintf(cli->out, "  stored claim: %s\n", identity->claims[i]);
+        output_escaped(cli->out, "  stored claim: %s\n", identity->claims[i]);
     if (identity->responsible[0] != '\0' && cli_output(cli) == CLI_TABLE)
-        fprintf(cli->out, "  responsible: %s\n", identity->responsible);
+        output_escaped(cli->out, "  responsible: %s\n", identity->responsible);
     if (identity->groups_omitted > 0)
         fprintf(stderr, "lapse: ignored %" PRIu32 " of the groups: their names are invalid, or there are too many\n",
                 identity->groups_omitted);

@@ -21,7 +21,7 @@ static int show_settings(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_message(cli->out, &schema_lifecycle_settings, &found.settings);
     else
-        fprintf(
+        output_escaped(
             cli->out,
             "movers        %" PRIu32
             " per hour: users who may lose access for one cause; further revocations are held\nleavers       %" PRIu32

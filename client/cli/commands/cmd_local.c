@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/escaped_output.h"
 #include "client/cli/cli.h"
 #include "client/cli/command.h"
 #include "client/cli/offers.h"
@@ -43,7 +44,7 @@ static int cmd_completion(struct cli *cli)
 
 static int cmd_version(struct cli *cli)
 {
-    fprintf(cli->out, "lapse %s\n", lapse_version());
+    output_escaped(cli->out, "lapse %s\n", lapse_version());
     return CLI_OK;
 }
 
@@ -54,8 +55,8 @@ static int cmd_pki_init(struct cli *cli)
     if (!lapse_is_ok(cli_passphrase(cli, true, &passphrase, &error)) ||
         !lapse_is_ok(pki_init(dir, domain, (uint32_t)cli_number(cli, "days"), passphrase, &error)))
         return cli_fail(&error);
-    fprintf(cli->out, "Created %s/ca.pem (copy it to all nodes and clients) and %s/ca.key (keep it secret).\n", dir,
-            dir);
+    output_escaped(cli->out, "Created %s/ca.pem (copy it to all nodes and clients) and %s/ca.key (keep it secret).\n",
+                   dir, dir);
     return CLI_OK;
 }
 
@@ -63,9 +64,9 @@ static void print_created_files(struct cli *cli, const char *name, const char *h
 {
     const char *dir = cli_text(cli, "dir");
     if (cli_given(cli, "request"))
-        fprintf(cli->out, "Created %s/%s.pem for %s.\n", dir, name, holder);
+        output_escaped(cli->out, "Created %s/%s.pem for %s.\n", dir, name, holder);
     else
-        fprintf(cli->out, "Created %s/%s.pem and %s/%s.key for %s.\n", dir, name, dir, name, holder);
+        output_escaped(cli->out, "Created %s/%s.pem and %s/%s.key for %s.\n", dir, name, dir, name, holder);
 }
 
 static int cmd_pki_issue(struct cli *cli)
@@ -100,10 +101,11 @@ static int cmd_pki_login_authority(struct cli *cli)
     if (!lapse_is_ok(cli_passphrase(cli, true, &passphrase, &error)) ||
         !lapse_is_ok(pki_init_logins(dir, domain, (uint32_t)cli_number(cli, "days"), passphrase, &error)))
         return cli_fail(&error);
-    fprintf(cli->out,
-            "Created %s/login-ca.pem (add it to the CA file of all nodes and enforcement points) and %s/login-ca.key "
-            "(keep it offline, because it allows logging in as any user).\n",
-            dir, dir);
+    output_escaped(
+        cli->out,
+        "Created %s/login-ca.pem (add it to the CA file of all nodes and enforcement points) and %s/login-ca.key "
+        "(keep it offline, because it allows logging in as any user).\n",
+        dir, dir);
     return CLI_OK;
 }
 
@@ -131,10 +133,11 @@ static int cmd_pki_revoke(struct cli *cli)
     if (!lapse_is_ok(cli_passphrase(cli, false, &passphrase, &error)) ||
         !lapse_is_ok(pki_revoke(dir, cli->operands[0], passphrase, &error)))
         return cli_fail(&error);
-    fprintf(cli->out,
-            "The certificate is revoked in %s/ca.pem. Copy that file over the old one on all nodes, enforcement points "
-            "and users' machines, which then reject the certificate.\n",
-            dir);
+    output_escaped(
+        cli->out,
+        "The certificate is revoked in %s/ca.pem. Copy that file over the old one on all nodes, enforcement points "
+        "and users' machines, which then reject the certificate.\n",
+        dir);
     return CLI_OK;
 }
 
@@ -145,10 +148,11 @@ static int cmd_pki_recovery_key(struct cli *cli)
     if (!lapse_is_ok(cli_passphrase(cli, true, &passphrase, &error)) ||
         !lapse_is_ok(recovery_key_make(dir, passphrase, &error)))
         return cli_fail(&error);
-    fprintf(cli->out,
-            "Created %s/recovery.pub (pass it to lapsed init on every node) and %s/recovery.key (keep it offline, "
-            "because it allows replacing the cluster's state with an older one).\n",
-            dir, dir);
+    output_escaped(
+        cli->out,
+        "Created %s/recovery.pub (pass it to lapsed init on every node) and %s/recovery.key (keep it offline, "
+        "because it allows replacing the cluster's state with an older one).\n",
+        dir, dir);
     return CLI_OK;
 }
 

@@ -69,7 +69,8 @@ static int log_out_issuer(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:s, s:i}", "issuer", cli_text(cli, "issuer"), "logins", (int)ending.n));
     else
-        fprintf(cli->out, "%u login%s by %s ended\n", ending.n, ending.n == 1 ? "" : "s", cli_text(cli, "issuer"));
+        output_escaped(cli->out, "%u login%s by %s ended\n", ending.n, ending.n == 1 ? "" : "s",
+                       cli_text(cli, "issuer"));
     int code = CLI_OK;
     for (unsigned i = 0; i < ending.n && cli_wait(cli) == LAPSE_WAIT_ENFORCED && code != CLI_UNAVAILABLE; i++)
         if (ending.barriers[i] != 0)

@@ -101,11 +101,11 @@ static int cmd_open(struct cli *cli)
     if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
         return cli_fail(&error);
     if (status.epoch_start.epoch != 0 && cli_output(cli) != CLI_JSON)
-        fprintf(cli->out,
-                "%s was restored from revision %" PRIu64 " at %s.\nLive grants and requests: %" PRIu64
-                ". Changes after that revision are not in the restored cluster.\n",
-                status.cluster, status.epoch_start.revision,
-                output_time(status.epoch_start.time_ms, status.time_ms).text, status.live_grants);
+        output_escaped(cli->out,
+                       "%s was restored from revision %" PRIu64 " at %s.\nLive grants and requests: %" PRIu64
+                       ". Changes after that revision are not in the restored cluster.\n",
+                       status.cluster, status.epoch_start.revision,
+                       output_time(status.epoch_start.time_ms, status.time_ms).text, status.live_grants);
     bool opens = lapse_is_ok(check_preconditions(cli, &status, &error));
     int code = CLI_OK;
     if (status.epoch_start.epoch != 0 && (status.epoch_start.opened_ms == 0 || cli_given(cli, "export")))

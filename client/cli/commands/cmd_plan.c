@@ -8,8 +8,10 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/escaped_output.h"
 #include "base/random.h"
 #include "base/replace_file.h"
+#include "base/shell.h"
 #include "client/cli/command.h"
 #include "client/cli/plan/plan.h"
 #include "net/tls/certificate_file.h"
@@ -217,8 +219,8 @@ static void print_retiring_parts(FILE *out, const char *dir)
         return;
     for (const struct dirent *part = readdir(parts); part != NULL; part = readdir(parts))
         if (part->d_name[0] != '.')
-            fprintf(out, "  retiring/%s/  run.sh will stop it, remove its role, and revoke its certificates\n",
-                    part->d_name);
+            output_escaped(out, "  retiring/%s/  run.sh will stop it, remove its role, and revoke its certificates\n",
+                           part->d_name);
     (void)closedir(parts);
 }
 
@@ -226,19 +228,20 @@ static void print_plan(FILE *out, const char *dir, const struct plan *plan)
 {
     char part[PLAN_PART_SIZE];
     const char *slash = dir[strlen(dir) - 1] == '/' ? "" : "/";
-    fprintf(out, "The plan for the cluster %s is in %s%s. No machine was changed.\n\n", plan->name, dir, slash);
+    output_escaped(out, "The plan for the cluster %s is in %s%s. No machine was changed.\n\n", plan->name, dir, slash);
     for (const struct plan_machine *node = plan->nodes.at; node < ARRAY_END(plan->nodes.at, plan->nodes.n); node++)
-        fprintf(out, "  node%u/  a node on %s\n", node->id, node->host);
+        output_escaped(out, "  node%u/  a node on %s\n", node->id, node->host);
     for (const struct plan_machine *one = plan->databases.at; one < ARRAY_END(plan->databases.at, plan->databases.n);
          one++)
-        fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles*.sql defines the users' privileges\n",
-                plan_find_proxy(plan, one)->database, one->host, plan->name, one->database);
+        output_escaped(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles*.sql defines the users' privileges\n",
+                       plan_find_proxy(plan, one)->database, one->host, plan->name, one->database);
     for (const struct plan_machine *one = plan->agents.at; one < ARRAY_END(plan->agents.at, plan->agents.n); one++)
-        fprintf(out, "  %s/  an agent on %s; its agent.conf requires connections.ports or point.termination\n",
-                plan_part_name(one, part), one->host);
+        output_escaped(out, "  %s/  an agent on %s; its agent.conf requires connections.ports or point.termination\n",
+                       plan_part_name(one, part), one->host);
     if (*plan->backup != '\0')
-        fprintf(out, "  backup/  backups on %s; a program named copy-backups there copies them to another site\n",
-                plan->backup);
+        output_escaped(out,
+                       "  backup/  backups on %s; a program named copy-backups there copies them to another site\n",
+                       plan->backup);
     print_retiring_parts(out, dir);
     fprintf(out, "  prometheus.yml, lapse-alerts.yml  for your Prometheus\n\n");
     if (plan->nodes.n == 1)
@@ -247,11 +250,11 @@ static void print_plan(FILE *out, const char *dir, const struct plan *plan)
         fprintf(out, "%u nodes tolerate no more failures than %u. Use an odd number.\n", plan->nodes.n,
                 plan->nodes.n - 1);
     if (*plan->backup == '\0')
-        fprintf(
+        output_escaped(
             out,
             "The plan has no backups yet. To add a backup machine, run: lapse cluster plan --out %s --backup HOST\n",
-            dir);
-    fprintf(out, "Review the files, then run: %s%srun.sh\n", dir, slash);
+            SHELL_WORD(dir, "DIR"));
+    output_escaped(out, "Review the files, then run: %s%srun.sh\n", SHELL_WORD(dir, "DIR"), slash);
 }
 
 static int cmd_plan(struct cli *cli)

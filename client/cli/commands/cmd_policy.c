@@ -1,5 +1,6 @@
 /* lapse policy: apply, list, show, remove, example. See cmd_policy_check.c for test and diff. */
 #include "base/duration.h"
+#include "base/escaped_output.h"
 #include "client/cli/command.h"
 
 #include <inttypes.h>
@@ -62,9 +63,9 @@ static void print_result(struct cli *cli, const char *name, const char *what, ui
         json_t *line = json_pack("{s:s, s:s, s:o}", "policy", name, "result", what, "version", revision_json(version));
         output_json_line(cli->out, line);
     } else if (cli_output(cli) == CLI_ID) {
-        fprintf(cli->out, "%s\n", name);
+        output_escaped(cli->out, "%s\n", name);
     } else {
-        fprintf(cli->out, "%s: %s", name, what);
+        output_escaped(cli->out, "%s: %s", name, what);
         if (version > 0)
             fprintf(cli->out, ", version %" PRIu64, version);
         fputc('\n', cli->out);

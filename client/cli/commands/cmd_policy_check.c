@@ -35,8 +35,8 @@ static void outcome_print(struct cli *cli, const struct testing *testing, const 
     }
     if (outcome->as_expected && !cli_given(cli, "verbose"))
         return;
-    fprintf(cli->out, "%s:%" PRIu32 ": %s: ", yaml_file(testing->tests.tree), test->at->line,
-            outcome->as_expected ? "ok" : "FAILED");
+    output_escaped(cli->out, "%s:%" PRIu32 ": %s: ", yaml_file(testing->tests.tree), test->at->line,
+                   outcome->as_expected ? "ok" : "FAILED");
     output_escaped(cli->out, "%s: %s\n", (const char *)test->name.data, outcome->verdict);
 }
 
@@ -59,9 +59,9 @@ static void tests_run(struct cli *cli, struct testing *testing)
         for (uint32_t j = 0; j < testing->policies[i]->n_rules; j++) {
             const struct policy_rule *rule = &testing->policies[i]->rules[j];
             if (!rule->deny && !reached[i][j])
-                fprintf(cli->out, "note: no test covers the rule %.*s/%.*s\n", (int)testing->policies[i]->name.len,
-                        (const char *)testing->policies[i]->name.data, (int)rule->name.len,
-                        (const char *)rule->name.data);
+                output_escaped(cli->out, "note: no test covers the rule %.*s/%.*s\n",
+                               (int)testing->policies[i]->name.len, (const char *)testing->policies[i]->name.data,
+                               (int)rule->name.len, (const char *)rule->name.data);
         }
     fprintf(cli->out, "%" PRIu32 " passed, %" PRIu32 " failed\n", testing->passed, testing->failed);
 }
@@ -155,10 +155,10 @@ static void comparison_print(struct comparison *comparison, const char *name, bo
 {
     FILE *out = comparison->cli->out;
     if (comparison->version == 0)
-        fprintf(out, "%s: new\n", name);
+        output_escaped(out, "%s: new\n", name);
     else
-        fprintf(out, "%s: %s version %" PRIu64 "\n", name,
-                comparison->lines.len == 0 ? "nothing differs from" : "compared with", comparison->version);
+        output_escaped(out, "%s: %s version %" PRIu64 "\n", name,
+                       comparison->lines.len == 0 ? "nothing differs from" : "compared with", comparison->version);
     if (comparison->lines.len > 0)
         fwrite(comparison->lines.data, 1, comparison->lines.len, out);
     if (first)

@@ -2,6 +2,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/shell.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 
@@ -45,16 +46,17 @@ static int test_profile(struct cli *cli)
         cli_disconnect(cli);
     }
     if (code != CLI_OK)
-        fprintf(stderr, "lapse: profile %s is not saved; to save it anyway, add --yes\n", cli->operands[0]);
+        output_escaped(stderr, "lapse: profile %s is not saved; to save it anyway, add --yes\n", cli->operands[0]);
     return code;
 }
 
 static void print_profile_in_use(const struct profiles *profiles, const char *name)
 {
     if (profiles->in_use != NULL && strcmp(profiles->in_use, name) == 0)
-        fprintf(stderr, "Profile %s is in use.\n", name);
+        output_escaped(stderr, "Profile %s is in use.\n", name);
     else
-        fprintf(stderr, "Profile %s is saved. To use it: lapse profile use %s\n", name, name);
+        output_escaped(stderr, "Profile %s is saved. To use it: lapse profile use %s\n", name,
+                       SHELL_WORD(name, "NAME"));
 }
 
 static int add_and_save(struct cli *cli)
@@ -89,7 +91,8 @@ static int use_or_remove_profile(struct cli *cli)
     if (!removes)
         print_profile_in_use(&cli->profiles, cli->operands[0]);
     else if (cli->profiles.in_use == NULL && cli->profiles.n > 0)
-        fprintf(stderr, "No profile is in use now. To use one: lapse profile use %s\n", cli->profiles.items[0].name);
+        output_escaped(stderr, "No profile is in use now. To use one: lapse profile use %s\n",
+                       SHELL_WORD(cli->profiles.items[0].name, "NAME"));
     return CLI_OK;
 }
 
@@ -114,7 +117,7 @@ static int list_profiles(struct cli *cli)
                                        profile->values[PROFILE_CA_FILE], "certificate",
                                        profile->values[PROFILE_CERTIFICATE], "key", profile->values[PROFILE_KEY]));
         } else if (cli_output(cli) == CLI_ID)
-            fprintf(cli->out, "%s\n", profile->name);
+            output_escaped(cli->out, "%s\n", profile->name);
         output_table_strings(table, profile->name, in_use ? "yes" : " ", display_value(profile, PROFILE_ENDPOINTS),
                              display_value(profile, PROFILE_CERTIFICATE), NULL);
     }

@@ -31,7 +31,7 @@ static int cmd_get(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_message(cli->out, &schema_grant_view, &view);
     else if (cli_output(cli) == CLI_ID)
-        fprintf(cli->out, "%s\n", view.grant.id);
+        output_escaped(cli->out, "%s\n", view.grant.id);
     else
         output_grant_view(cli->out, &view);
     lapse_grant_view_free(&view);
@@ -103,7 +103,7 @@ static void print_nearest_grant(struct cli *cli, const struct lapse_check_args *
         return;
     for (size_t i = 0; i < page.n_grants; i++)
         suggest_offer(&near, page.grants[i].resource);
-    fputs(suggest_text(&near, text), cli->out);
+    output_text(cli->out, suggest_text(&near, text));
     lapse_grant_list_free(&page);
 }
 
@@ -113,7 +113,7 @@ static void print_refusal(struct cli *cli, const struct lapse_check_args *reques
     const struct lapse_grant *grant = &decision->grant;
     struct inactive_grant inactive;
     if (strcmp(decision->verdict, "LOCKED") == 0) {
-        fprintf(cli->out, "no: %s", reason_text(decision->verdict));
+        output_escaped(cli->out, "no: %s", reason_text(decision->verdict));
     } else if (*grant->id == '\0' || strcmp(decision->verdict, "OTHER_RESOURCE") == 0) {
         fputs("no: no grant for this resource", cli->out);
         print_nearest_grant(cli, requested);
@@ -121,10 +121,10 @@ static void print_refusal(struct cli *cli, const struct lapse_check_args *reques
         fputs("no: ", cli->out);
         inactive_grant_print(cli->out, &inactive, decision->time_ms);
     } else if (lapse_grant_state_is_terminal(grant->state)) {
-        fprintf(cli->out, "no: %s", reason_text("NO_GRANT"));
+        output_escaped(cli->out, "no: %s", reason_text("NO_GRANT"));
     } else {
-        fprintf(cli->out, "no: %s (grant %s, %s)", reason_text(decision->verdict), grant->id,
-                lapse_grant_state_name(grant->state));
+        output_escaped(cli->out, "no: %s (grant %s, %s)", reason_text(decision->verdict), grant->id,
+                       lapse_grant_state_name(grant->state));
     }
     fputc('\n', cli->out);
     output_advice(cli->out, output_reason(decision->verdict, grant),
@@ -140,7 +140,7 @@ static void print_decision(struct cli *cli, const struct lapse_check_args *reque
         return;
     }
     duration_format(decision->valid_for_ms, duration, sizeof duration);
-    fprintf(cli->out, "yes: grant %s, for %s more\n", decision->grant.id, duration);
+    output_escaped(cli->out, "yes: grant %s, for %s more\n", decision->grant.id, duration);
 }
 
 /* Computes the SHA-256 of the token in the first line of a file, or of standard input for "-". A token is never passed
@@ -191,7 +191,7 @@ static int cmd_check(struct cli *cli)
     if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_decision, &decision, cli_request_id());
     else if (cli_output(cli) == CLI_ID)
-        fprintf(cli->out, "%s\n", decision.grant.id);
+        output_escaped(cli->out, "%s\n", decision.grant.id);
     else
         print_decision(cli, &args, &decision);
     int code = decision.allowed ? CLI_OK : CLI_DENIED;

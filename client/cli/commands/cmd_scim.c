@@ -43,7 +43,7 @@ static int cmd_scim_put(struct cli *cli)
         output_json_line(cli->out, json_pack("{s:s, s:s, s:o}", "name", cli->operands[0], "token", token, "revision",
                                              revision_json(done.revision)));
     else
-        fprintf(cli->out, "%s\n", token);
+        output_escaped(cli->out, "%s\n", token);
     if (cli_output(cli) == CLI_TABLE)
         fprintf(stderr, "Enter this token at the identity provider now. It is not shown again.\n");
     lapse_change_free(&done);
@@ -235,8 +235,8 @@ static void print_check(FILE *out, const struct check *check)
                           &what) == 0);
         output_table_strings(table, name, id, what, NULL);
     }
-    fprintf(out, "%" PRIu32 " of %" PRIu32 " accounts at %s match a user of %s.\n\n", check->matched, check->accounts,
-            check->issuer, check->sender);
+    output_escaped(out, "%" PRIu32 " of %" PRIu32 " accounts at %s match a user of %s.\n\n", check->matched,
+                   check->accounts, check->issuer, check->sender);
     output_table_print(table, out,
                        check->accounts > 0 ? "No differences found."
                                            : "Nothing to compare yet: no user has logged in through this issuer.");

@@ -1,5 +1,6 @@
 /* lapse sessions: lists open sessions, and terminates a session. */
 
+#include "base/escaped_output.h"
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/ended_calls.h"
@@ -59,7 +60,7 @@ static int cmd_sessions_end(struct cli *cli)
     else if (cli_output(cli) == CLI_JSON)
         output_json_response(cli->out, &schema_session_end, &done, cli_request_id());
     else
-        fprintf(cli->out, "%s%s\n", cli->operands[0], cli_output(cli) == CLI_TABLE ? " is terminated" : "");
+        output_escaped(cli->out, "%s%s\n", cli->operands[0], cli_output(cli) == CLI_TABLE ? " is terminated" : "");
     lapse_session_end_free(&done);
     return code;
 }

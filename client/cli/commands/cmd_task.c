@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/duration.h"
+#include "base/escaped_output.h"
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
 #include "client/lib/text/value.h"
@@ -66,7 +67,7 @@ static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
     static const char *const titles[] = {"REFUSED", "TO", "WHEN", "BY", "REASON"};
     const struct lapse_task_budget *budget = &task->budget;
     char text[256], time[64];
-    fprintf(out, "task %s  %s\n", task->id, state_of(task));
+    output_escaped(out, "task %s  %s\n", task->id, state_of(task));
     output_line(out, "for", task->description);
     output_line(out, "agent", task->agent);
     output_line(out, "requester", strcmp(task->requester, task->agent) == 0 ? "" : task->requester);
@@ -131,7 +132,7 @@ static int cmd_show(struct cli *cli)
     if (exists && cli_output(cli) == CLI_JSON)
         output_json_message(cli->out, &schema_task, found.tasks);
     else if (exists && cli_output(cli) == CLI_ID)
-        fprintf(cli->out, "%s\n", id);
+        output_escaped(cli->out, "%s\n", id);
     else if (exists)
         print_task(cli->out, found.tasks, found.time_ms);
     lapse_task_list_free(&found);

@@ -19,7 +19,7 @@ static void print_token(struct cli *cli, const struct lapse_mutation *done, cons
         output_json_line(cli->out, json_pack("{s:s, s:s, s:I, s:o}", "grant_id", done->grant.id, "token", token,
                                              "deadline_ms", deadline_ms, "revision", revision_json(done->revision)));
     else
-        fprintf(cli->out, "%s\n", token);
+        output_escaped(cli->out, "%s\n", token);
 }
 
 /* Creates a new file, readable by its owner only. */
@@ -28,13 +28,14 @@ static int write_file(const char *path, const char *token)
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
     if (file == NULL) {
-        fprintf(stderr, "lapse: cannot create %s: %s; specify a file that does not exist yet\n", path, strerror(errno));
+        output_escaped(stderr, "lapse: cannot create %s: %s; specify a file that does not exist yet\n", path,
+                       strerror(errno));
         return CLI_ERROR;
     }
     bool written = fprintf(file, "%s\n", token) > 0;
     written = fclose(file) == 0 && written;
     if (!written)
-        fprintf(stderr, "lapse: cannot write %s\n", path);
+        output_escaped(stderr, "lapse: cannot write %s\n", path);
     return written ? CLI_OK : CLI_ERROR;
 }
 

@@ -83,8 +83,8 @@ static void print_step(struct cli *cli, json_t *step)
         output_json_line(cli->out, json_incref(step));
         return;
     }
-    fprintf(cli->out, "\n# %s, record %" PRId64 ", ", value_format_moment(audit_number(step, "time_ms"), true, when),
-            audit_number(step, "revision"));
+    output_escaped(cli->out, "\n# %s, record %" PRId64 ", ",
+                   value_format_moment(audit_number(step, "time_ms"), true, when), audit_number(step, "revision"));
     output_escaped(cli->out, "%s: %s\n", audit_text(step, "actor"), audit_text(step, "what"));
     output_escaped(cli->out, "%s\n", audit_text(step, "command"));
 }

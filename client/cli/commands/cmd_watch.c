@@ -97,15 +97,15 @@ static void print_object(FILE *out, const struct lapse_event *event)
     if (*event->roles.member != '\0') {
         output_join(event->roles.roles, event->roles.n_roles, ",", words, sizeof words);
         output_text(out, event->roles.member);
-        fprintf(out, ": %s", *words == '\0' ? "no roles" : words);
+        output_escaped(out, ": %s", *words == '\0' ? "no roles" : words);
     } else if (*event->point.id != '\0') {
         output_join(event->point.scope, event->point.n_scope, ",", words, sizeof words);
         output_text(out, event->point.id);
-        fprintf(out, "  %s%s%s", words, *event->point.ended == '\0' ? "" : "  ", event->point.ended);
+        output_escaped(out, "  %s%s%s", words, *event->point.ended == '\0' ? "" : "  ", event->point.ended);
     } else if (*event->hold.name != '\0') {
         output_text(out, event->hold.name);
-        fprintf(out, "  %" PRIu32 " user%s  %s%s", event->hold.people, event->hold.people == 1 ? "" : "s",
-                event->hold.ended, *event->hold.ended == '\0' ? "" : "  ");
+        output_escaped(out, "  %" PRIu32 " user%s  %s%s", event->hold.people, event->hold.people == 1 ? "" : "s",
+                       event->hold.ended, *event->hold.ended == '\0' ? "" : "  ");
         output_text(out, event->hold.reason);
     } else if (*event->task.id != '\0') {
         const struct lapse_task *task = &event->task;
@@ -137,7 +137,7 @@ static void print_enforcement(FILE *out, const struct lapse_event *event)
 {
     const struct lapse_barrier *barrier = &event->barrier;
     if (barrier->id != 0) {
-        fprintf(out, "  revocation %" PRIu64 " %s: ", barrier->id, output_outcome(barrier->outcome));
+        output_escaped(out, "  revocation %" PRIu64 " %s: ", barrier->id, output_outcome(barrier->outcome));
         output_receipt_counts(out, barrier);
         fprintf(out, ", after %" PRId64 " ms", barrier->done_ms - barrier->time_ms);
     }
@@ -150,12 +150,12 @@ static void print_enforcement(FILE *out, const struct lapse_event *event)
 static void print_event(FILE *out, const struct lapse_event *event)
 {
     char clock[VALUE_TIME_SIZE], words[512];
-    fprintf(out, "%s  %8" PRIu64 "  %-16s ", value_format_moment(event->time_ms, false, clock), event->revision,
-            lapse_event_type_name(event->type));
+    output_escaped(out, "%s  %8" PRIu64 "  %-16s ", value_format_moment(event->time_ms, false, clock), event->revision,
+                   lapse_event_type_name(event->type));
     if (*event->grant.id != '\0') {
         output_join(event->grant.actions, event->grant.n_actions, ",", words, sizeof words);
         output_escaped(out, " %s  %s  %s", event->grant.id, event->grant.subject, event->grant.resource);
-        fprintf(out, "  %s", words);
+        output_escaped(out, "  %s", words);
     } else {
         print_object(out, event);
     }
@@ -173,7 +173,7 @@ void output_event(const struct cli *cli, uint64_t epoch, const struct lapse_even
     else if (cli_output(cli) == CLI_TABLE)
         print_event(cli->out, event);
     else if (*event->grant.id != '\0')
-        fprintf(cli->out, "%s\n", event->grant.id);
+        output_escaped(cli->out, "%s\n", event->grant.id);
 }
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *summary)
@@ -211,14 +211,15 @@ static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
     if (cli_output(w->cli) == CLI_JSON) {
         json_line(w, &(struct watch_message){.snapshot_grant = *grant});
     } else if (cli_output(w->cli) == CLI_ID) {
-        fprintf(w->cli->out, "%s\n", grant->id);
+        output_escaped(w->cli->out, "%s\n", grant->id);
     } else {
         char clock[VALUE_TIME_SIZE], words[512];
         output_join(grant->actions, grant->n_actions, ",", words, sizeof words);
-        fprintf(w->cli->out, "%s  %8" PRIu64 "  is %-11s %s  ", value_format_moment(grant->requested_ms, false, clock),
-                grant->revision, lapse_grant_state_name(grant->state), grant->id);
+        output_escaped(w->cli->out, "%s  %8" PRIu64 "  is %-11s %s  ",
+                       value_format_moment(grant->requested_ms, false, clock), grant->revision,
+                       lapse_grant_state_name(grant->state), grant->id);
         output_escaped(w->cli->out, "%s  %s", grant->subject, grant->resource);
-        fprintf(w->cli->out, "  %s\n", words);
+        output_escaped(w->cli->out, "  %s\n", words);
     }
 }
 

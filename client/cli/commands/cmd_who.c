@@ -42,7 +42,7 @@ static void print_grants(FILE *out, const json_t *document)
     size_t i;
     json_t *access;
     json_array_foreach (audit_member(document, "access"), i, access) {
-        fprintf(out, "%s\n", audit_text(access, "grant.id"));
+        output_escaped(out, "%s\n", audit_text(access, "grant.id"));
     }
 }
 

@@ -249,7 +249,7 @@ static void print_cause(struct history *history, const struct denial *denial, co
     if (inactive_grant_from_event(event, &inactive)) {
         inactive_grant_print(out, &inactive, history->now_ms);
     } else if (strcmp(verdict, "OTHER_RESOURCE") == 0 || (strcmp(verdict, "NOT_ACTIVE") == 0 && *grant_id == '\0')) {
-        fputs(reason_text("NO_GRANT"), out);
+        output_text(out, reason_text("NO_GRANT"));
     } else {
         output_escaped(out, "%s%s%s", reason_text(verdict), *grant_id != '\0' ? "; grant " : "", grant_id);
     }
@@ -263,8 +263,8 @@ static void print_when(FILE *out, const struct lapse_refusal *refusal, int64_t n
     const struct output_time first = output_time(refusal->first_ms, now_ms),
                              last = output_time(refusal->last_ms, now_ms);
     if (strcmp(first.text, last.text) != 0)
-        fprintf(out, "%s to ", first.text);
-    fprintf(out, "%s: refused", last.text);
+        output_escaped(out, "%s to ", first.text);
+    output_escaped(out, "%s: refused", last.text);
     if (refusal->count > 1)
         fprintf(out, " %" PRIu64 " times", refusal->count);
 }
@@ -315,7 +315,7 @@ static void print_now(struct history *history, const struct lapse_explanation *r
     char duration[32];
     if (strcmp(response->verdict, "ALLOWS") == 0) {
         duration_format(response->valid_for_ms, duration, sizeof duration);
-        fprintf(cli->out, "Now: allowed by grant %s, for %s more.\n", response->grant.id, duration);
+        output_escaped(cli->out, "Now: allowed by grant %s, for %s more.\n", response->grant.id, duration);
         return;
     }
     if (output_awaits_login(&response->grant) && strcmp(response->verdict, "NOT_ACTIVE") == 0) {

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/shell.h"
 #include "client/lib/link.h"
 #include "client/lib/postgres/pg_message.h"
 #include "net/tcp_socket.h"
@@ -220,8 +221,8 @@ static lapse_result begin_session(struct relay_connection *connection, struct sl
     if (*user != '\0' && strcasecmp(user, options->action) != 0 && strcmp(user, connection->shared->account) != 0)
         (void)snprintf(connection->refusal, sizeof connection->refusal,
                        "the user of this connection must be \"%s\", not \"%.60s\"; for another action, run: lapse "
-                       "connect %s --action %.60s",
-                       options->action, user, options->resource, user);
+                       "connect %s --action %s",
+                       options->action, user, SHELL_WORD(options->resource, "RESOURCE"), SHELL_WORD(user, "ACTION"));
     const bool named = *database != '\0' && strcmp(database, user) != 0 && strcmp(database, options->resource) != 0;
     parameters[n++] = (struct pg_parameter){"user", options->action};
     parameters[n++] = (struct pg_parameter){"database", named ? database : options->resource};

@@ -24,6 +24,7 @@
 #include "base/base64.h"
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/escaped_output.h"
 #include "base/random.h"
 #include "base/replace_file.h"
 #include "base/sha256.h"
@@ -398,8 +399,8 @@ static lapse_result log_in_with_device_code(struct login_attempt *attempt, struc
     lapse_result result = login_call(&attempt->port, &begin, &device, error);
     if (!lapse_is_ok(result))
         return result;
-    fprintf(stderr, "Open %s and enter the code %s\n", text_of(device, "verification_uri"),
-            text_of(device, "user_code"));
+    output_escaped(stderr, "Open %s and enter the code %s\n", text_of(device, "verification_uri"),
+                   text_of(device, "user_code"));
     int64_t until_ms = clock_boot_ms() + number_of(device, "expires_ms");
     int64_t pause_ms = number_of(device, "interval_ms") > 0 ? number_of(device, "interval_ms") : SLOWER_MS;
     result = lapse_failed(LAPSE_UNAVAILABLE);

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "base/text.h"
 
 /* A list up to this length is written on one line. */
 #define FLOW_MAX 100
@@ -27,30 +28,21 @@ static bool is_plain(struct slice text)
     return true;
 }
 
-/* Returns the three-byte character at `at` if YAML treats it as a line break or rejects it, and otherwise 0. */
-static unsigned special_at(struct slice text, size_t at)
-{
-    if (at + 3 > text.len || (text.data[at] != 0xE2 && text.data[at] != 0xEF))
-        return 0;
-    unsigned c = (text.data[at] & 0xFu) << 12 | (text.data[at + 1] & 0x3Fu) << 6 | (text.data[at + 2] & 0x3Fu);
-    return c == 0x2028 || c == 0x2029 || c == 0xFEFF || c >= 0xFFFE ? c : 0;
-}
-
+/* Escapes the characters that a terminal would hide, which include YAML's line breaks, and those that YAML rejects. */
 static lapse_result put_quoted(struct slice text, struct buf *out)
 {
     lapse_result result = buf_append(out, "\"", 1);
-    for (size_t i = 0; i < text.len && lapse_is_ok(result); i++) {
-        uint8_t c = text.data[i];
-        unsigned special = special_at(text, i);
-        if (special != 0) {
-            result = buf_printf(out, "\\u%04X", special);
-            i += 2;
-        } else if (c == '"' || c == '\\')
-            result = buf_printf(out, "\\%c", c);
-        else if (c == '\n' || c == '\t')
-            result = buf_append(out, c == '\n' ? "\\n" : "\\t", 2);
+    while (text.len > 0 && lapse_is_ok(result)) {
+        char shown[TEXT_ESCAPED_SIZE];
+        const uint32_t code = text_escape_next(&text, shown);
+        if (code == '"' || code == '\\')
+            result = buf_printf(out, "\\%s", shown);
+        else if (code == '\n' || code == '\t')
+            result = buf_append(out, code == '\n' ? "\\n" : "\\t", 2);
+        else if (text_is_hidden(code) || code == 0xFFFE || code == 0xFFFF)
+            result = buf_printf(out, code > 0xFFFF ? "\\U%08X" : "\\u%04X", (unsigned)code);
         else
-            result = buf_append(out, &c, 1);
+            result = buf_append(out, shown, strlen(shown));
     }
     return lapse_is_ok(result) ? buf_append(out, "\"", 1) : result;
 }

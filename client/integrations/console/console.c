@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/descriptors.h"
+#include "base/escaped_output.h"
 #include "base/log_queue.h"
 #include "base/notify.h"
 #include "client/integrations/console/internal.h"
@@ -144,8 +145,8 @@ static bool join_other(const struct console_options *options)
     (void)entry_path(options->directory, port_of(options->address), path);
     if (options->sso.url != NULL || !entry_is_alive(path, format_title(options, title)))
         return false;
-    fprintf(stderr, "The console is already running at http://%s. To log in, open this file:\n\n    %s\n\n",
-            options->address, path);
+    output_escaped(stderr, "The console is already running at http://%s. To log in, open this file:\n\n    %s\n\n",
+                   options->address, path);
     open_browser(options, path);
     return true;
 }
@@ -194,7 +195,7 @@ static void serve_console(struct console *console, struct main_loop *main_loop)
         /* Print the link too, because a browser may be missing or may not be allowed to read the file. */
         char path[ENTRY_PATH_SIZE];
         (void)entry_path(console->options->directory, port_of(console->host), path);
-        fprintf(
+        output_escaped(
             stderr,
             "The console is at http://%s until you end this command. If no browser opens, open this link, which works "
             "once:\n\n    %s\n\nor this file, as often as you like:\n\n    %s\n\n",

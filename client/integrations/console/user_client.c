@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/shell.h"
 #include "client/integrations/console/calls.h"
 #include "client/lib/api.h"
 #include "client/lib/client.h"
@@ -149,7 +150,7 @@ void user_client_explain_error(const struct user_client *user, struct lapse_erro
         (void)lapse_fail(error, LAPSE_UNAUTHENTICATED,
                          "your login has ended, or the identity provider cannot renew it: run `lapse login%s%s` in a "
                          "terminal, and this page will resume",
-                         named ? " --profile " : "", named ? credentials->profile : "");
+                         named ? " --profile " : "", named ? SHELL_WORD(credentials->profile, "NAME") : "");
     else
         (void)lapse_fail(error, LAPSE_UNAUTHENTICATED,
                          "your login has ended, or the identity provider cannot renew it: log in again");

@@ -14,6 +14,8 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
+#include "base/shell.h"
+#include "base/text.h"
 #include "client/integrations/mcp/access_internal.h"
 #include "proto/grant/reasons.h"
 
@@ -25,14 +27,13 @@
 void mcp_authz_refuse(struct mcp_authz *authz, const char *verdict, const char *format, ...)
 {
     va_list args;
-    size_t len = (size_t)snprintf(authz->text, sizeof authz->text, "The call was not made. ");
+    char text[sizeof authz->text] = "The call was not made. ";
+    const size_t len = strlen(text);
     va_start(args, format);
-    (void)vsnprintf(authz->text + len, sizeof authz->text - len, format, args);
+    (void)vsnprintf(text + len, sizeof text - len, format, args);
     va_end(args);
     /* A message from the cluster may have been truncated inside a character, and JSON requires valid UTF-8. */
-    for (size_t i = 0; !slice_is_text(slice_str(authz->text), true) && authz->text[i] != '\0'; i++)
-        if ((unsigned char)authz->text[i] >= 0x7f || authz->text[i] < ' ')
-            authz->text[i] = '?';
+    (void)text_escape(slice_str(text), authz->text, sizeof authz->text);
     authz->response.verdict = verdict;
 }
 
@@ -90,7 +91,7 @@ static void refuse_pending(struct mcp_authz *authz, const char *request, const s
         authz, "PENDING",
         "Your request %s for %.256s is waiting for approval by %s. Tell your user that an approver must run "
         "`lapse approve %s`. Then retry the same call; this does not create a second request.",
-        request, authz->target.resource, approvers, request);
+        request, authz->target.resource, approvers, SHELL_WORD(request, "GRANT-ID"));
 }
 
 static void refuse_terminal(struct mcp_authz *authz, const struct lapse_grant *grant)

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/escaped_output.h"
 #include "client/integrations/mcp/limits.h"
 #include "client/integrations/mcp/server_records.h"
 #include "client/lib/program/supervisor.h"
@@ -44,7 +45,7 @@ static int supervise_server(void *arg)
                         : lapse_fail(&error, LAPSE_UNAVAILABLE,
                                      "cannot write the server's record in point.state-directory: %s", strerror(errno)));
     if (!runs)
-        fprintf(stderr, "lapse: %s\n", error.message);
+        output_escaped(stderr, "lapse: %s\n", error.message);
     while (runs) {
         const int signal = supervisor_wait(POLL_MS).signal;
         const int64_t until_ms = job->page->until_ms;

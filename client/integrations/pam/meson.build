@@ -11,6 +11,7 @@ pam_lapse = shared_module('pam_lapse', pam_sources, grant_attributes, 'pam_lapse
     '../../../base/check.c',
     '../../../base/result.c',
     '../../../base/settings.c',
+    '../../../base/shell.c',
     '../../../base/suggest.c',
     '../../../base/text.c',
     '../../../proto/grant/grant.c',

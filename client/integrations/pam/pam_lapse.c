@@ -15,6 +15,7 @@
 #include <jansson.h>
 #include <security/pam_ext.h>
 #include <security/pam_modules.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "base/text.h"
 #include "client/integrations/pam/agent_client.h"
 #include "client/integrations/pam/orphans.h"
 #include "proto/grant/reasons.h"
@@ -49,6 +51,23 @@ struct access_request {
     const char *address; /* NULL: none */
     char description[LIMIT_SESSION_DESCRIPTION + 1];
 };
+
+#define TO_USER (-1)
+#define MESSAGE_SIZE (2 * REASON_MESSAGE_SIZE)
+
+/* Writes an escaped message to the system log with this priority, or shows it to the user for TO_USER. */
+LAPSE_PRINTF(3, 4) static void report(pam_handle_t *pamh, int priority, const char *format, ...)
+{
+    char text[MESSAGE_SIZE], escaped[MESSAGE_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (priority == TO_USER)
+        (void)pam_info(pamh, "%s", text_escape(slice_str(text), escaped, sizeof escaped));
+    else
+        pam_syslog(pamh, priority, "%s", text_escape(slice_str(text), escaped, sizeof escaped));
+}
 
 /* --- PAM items ---------------------------------------------------------------------------------------------------- */
 
@@ -162,16 +181,16 @@ static void explain_denial(pam_handle_t *pamh, const struct pam_arguments *argum
     if (arguments->silent)
         return;
     if (reason == NULL) {
-        (void)pam_info(pamh, "lapse: %s on %s is refused: the access check failed; see the system log", request->action,
-                       request->resource);
+        report(pamh, TO_USER, "lapse: %s on %s is refused: the access check failed; see the system log",
+               request->action, request->resource);
     } else if (strcmp(reason, "NO_GRANT") == 0) {
         (void)reason_advice(reason, &about, text);
-        (void)pam_info(pamh, "lapse: no active grant for %s on %s. %s", request->action, request->resource, text);
+        report(pamh, TO_USER, "lapse: no active grant for %s on %s. %s", request->action, request->resource, text);
     } else {
-        (void)pam_info(pamh, "lapse: %s on %s is refused: %s", request->action, request->resource,
-                       reason_explain(reason, &about, text));
+        report(pamh, TO_USER, "lapse: %s on %s is refused: %s", request->action, request->resource,
+               reason_explain(reason, &about, text));
         if (detail != NULL && *detail != '\0')
-            (void)pam_info(pamh, "lapse: %s", detail);
+            report(pamh, TO_USER, "lapse: %s", detail);
     }
 }
 
@@ -195,14 +214,14 @@ static bool query_agent(pam_handle_t *pamh, const struct pam_arguments *argument
     const char *reason = json_string_value(json_object_get(response, "reason"));
     const char *detail = json_string_value(json_object_get(response, "detail"));
     if (!permit) {
-        pam_syslog(pamh, has_response ? LOG_NOTICE : LOG_ERR, "denied: subject %s, resource %s, action %s: %s %s",
-                   request->subject, request->resource, request->action, has_response && reason ? reason : "",
-                   has_response ? (detail ? detail : "") : error.message);
+        report(pamh, has_response ? LOG_NOTICE : LOG_ERR, "denied: subject %s, resource %s, action %s: %s %s",
+               request->subject, request->resource, request->action, has_response && reason ? reason : "",
+               has_response ? (detail ? detail : "") : error.message);
         explain_denial(pamh, arguments, request, has_response ? reason : NULL, detail,
                        json_string_value(json_object_get(response, "grant")));
     } else if (arguments->debug) {
-        pam_syslog(pamh, LOG_DEBUG, "permitted: subject %s, resource %s, action %s, grant %s", request->subject,
-                   request->resource, request->action, json_string_value(json_object_get(response, "grant")) ?: "none");
+        report(pamh, LOG_DEBUG, "permitted: subject %s, resource %s, action %s, grant %s", request->subject,
+               request->resource, request->action, json_string_value(json_object_get(response, "grant")) ?: "none");
     }
     if (permit && !save_state(pamh, response))
         permit = false;
@@ -219,24 +238,24 @@ static bool prepare_request(pam_handle_t *pamh, int argc, const char **argv, str
     lapse_result result = pam_arguments_parse(argc, argv, arguments, &error);
     bool parsed = lapse_is_ok(result);
     collect_names(pamh, &names);
-    /* The description is displayed, so replace unprintable characters. A user or host name may contain anything. */
-    (void)snprintf(request->description, sizeof request->description, "%.60s user=%.60s%s%.40s%s%.60s%s%.20s pid=%d",
+    char description[sizeof request->description]; /* A user or host name may contain anything. */
+    (void)snprintf(description, sizeof description, "%.60s user=%.60s%s%.40s%s%.60s%s%.20s pid=%d",
                    names.attributes.service ? names.attributes.service : "pam",
                    names.attributes.user ? names.attributes.user : "?", names.attributes.invoker ? " by=" : "",
                    names.attributes.invoker ? names.attributes.invoker : "",
                    names.attributes.remote_host ? " from=" : "",
                    names.attributes.remote_host ? names.attributes.remote_host : "",
                    *names.attributes.terminal ? " tty=" : "", names.attributes.terminal, (int)getpid());
-    for (char *at = request->description; *at != '\0'; at++)
-        *at = *at < ' ' || *at > '~' ? '?' : *at;
+    (void)text_escape(slice_str(description), request->description, sizeof request->description);
     if (parsed)
         result = build_request(arguments, &names, request, &error);
     if (lapse_is_ok(result))
         return true;
-    pam_syslog(pamh, LOG_ERR, "denied: %s: %s", request->description, error.message);
+    report(pamh, LOG_ERR, "denied: %s: %s", request->description, error.message);
     if (parsed && !arguments->silent)
-        (void)pam_info(pamh, "lapse: access refused: cannot look up a grant for this user name. If it has the form "
-                             "DOMAIN\\NAME, try NAME or NAME@DOMAIN; the system log has details for the administrator");
+        report(pamh, TO_USER,
+               "lapse: access refused: cannot look up a grant for this user name. If it has the form "
+               "DOMAIN\\NAME, try NAME or NAME@DOMAIN; the system log has details for the administrator");
     return false;
 }
 
@@ -263,7 +282,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
     if (!prepare_request(pamh, argc, argv, &arguments, &request))
         return PAM_PERM_DENIED;
     if (arguments.terminate_sessions && !orphans_adopt(true)) {
-        pam_syslog(pamh, LOG_ERR, "denied: cannot make this process a child subreaper: %s", strerror(errno));
+        report(pamh, LOG_ERR, "denied: cannot make this process a child subreaper: %s", strerror(errno));
         return PAM_PERM_DENIED;
     }
     const struct pam_state *memory = load_state(pamh);
@@ -298,7 +317,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
     if (lapse_is_ok(result) && object != NULL)
         result = pam_send_request(&arguments, object, &response, &error);
     if (!lapse_is_ok(result))
-        pam_syslog(pamh, LOG_WARNING, "cannot report the closed session to the agent: %s", error.message);
+        report(pamh, LOG_WARNING, "cannot report the closed session to the agent: %s", error.message);
     memory->session[0] = '\0';
     json_decref(response);
     json_decref(object);

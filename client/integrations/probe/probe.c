@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/escaped_output.h"
 #include "base/log_queue.h"
 #include "base/notify.h"
 #include "client/point/metrics_port.h"
@@ -385,14 +386,14 @@ static void print_result(const struct watcher *watcher)
     const enum probe_verdict verdict = verdict_of(result);
     FILE *out = watcher->prober->out;
     if (verdict == PROBE_PASSED)
-        (void)fprintf(out,
-                      "%s: OK: access was allowed after %" PRId64 " ms, and denied %" PRId64
-                      " ms after the revocation; %s\n",
-                      watcher->target->name, result->opened_us / 1000, result->closed_us / 1000,
-                      termination_messages[result->termination]);
+        output_escaped(out,
+                       "%s: OK: access was allowed after %" PRId64 " ms, and denied %" PRId64
+                       " ms after the revocation; %s\n",
+                       watcher->target->name, result->opened_us / 1000, result->closed_us / 1000,
+                       termination_messages[result->termination]);
     else
-        (void)fprintf(out, "%s: %s: %s\n", watcher->target->name, verdict == PROBE_FAULT ? "FAULT" : "INCONCLUSIVE",
-                      result->finding);
+        output_escaped(out, "%s: %s: %s\n", watcher->target->name, verdict == PROBE_FAULT ? "FAULT" : "INCONCLUSIVE",
+                       result->finding);
     (void)fflush(out);
 }
 
@@ -408,8 +409,8 @@ static void report_once(struct watcher *watcher)
         result = send_report(watcher, &error);
     }
     if (!lapse_is_ok(result))
-        (void)fprintf(watcher->prober->out, "%s: cannot record this result in the audit log: %s\n",
-                      watcher->target->name, error.message);
+        output_escaped(watcher->prober->out, "%s: cannot record this result in the audit log: %s\n",
+                       watcher->target->name, error.message);
 }
 
 static void *run_once(void *arg)

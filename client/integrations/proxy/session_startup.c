@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "base/shell.h"
 #include "client/limits.h"
 #include "client/integrations/proxy/session_internal.h"
 
@@ -131,14 +132,16 @@ static void request_token(struct proxy_session *session)
 static void refuse_other(struct proxy_session *session, const struct requested_database *target,
                          const struct proxy_database *other)
 {
-    char message[2 * LIMIT_RESOURCE + 100], hint[2 * LIMIT_RESOURCE + LIMIT_DATABASE_NAME + 100];
+    char message[2 * LIMIT_RESOURCE + 100], hint[2 * SHELL_WORD_SIZE + 100];
     const char *slash = strrchr(target->resource, '/');
     int beside = slash == NULL || strchr(target->database, '/') != NULL ? 0 : (int)(slash - target->resource) + 1;
     (void)snprintf(message, sizeof message, "this connection is for %s, not for the database \"%s\"", target->resource,
                    target->database);
-    (void)snprintf(hint, sizeof hint, "To connect to that database, run: lapse connect %.*s%s --action %s",
-                   other == NULL ? beside : 0, target->resource, other == NULL ? target->database : other->resource,
-                   session->user);
+    char resource[LIMIT_RESOURCE + LIMIT_DATABASE_NAME + 1] = "";
+    (void)cstr_append(resource, sizeof resource, "%.*s%s", other == NULL ? beside : 0, target->resource,
+                      other == NULL ? target->database : other->resource);
+    (void)snprintf(hint, sizeof hint, "To connect to that database, run: lapse connect %s --action %s",
+                   SHELL_WORD(resource, "RESOURCE"), SHELL_WORD(session->user, "ACTION"));
     session_refuse(session, "3D000", message, hint);
 }
 

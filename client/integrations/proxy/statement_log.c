@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/minmax.h"
+#include "base/text.h"
 #include "client/integrations/proxy/limits.h"
 #include "client/integrations/proxy/pg_passwords.h"
 #include "client/integrations/proxy/statement_file.h"
@@ -497,8 +498,12 @@ bool statement_lines_write(struct statement_lines *lines, const char *grant, con
     CHECK(gmtime_r(&seconds, &utc) != NULL);
     (void)strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S", &utc);
     cstr_append(time, sizeof time, ".%03dZ", (int)(started_ms % 1000));
-    buf_init(&line, strlen(text) + strlen(lines->head) + 64);
-    CHECK(lapse_is_ok(buf_printf(&line, "{\"time\":\"%s\",%s,%s\n", time, lines->head, text + 1)));
+    buf_init(&line, (strlen(text) + strlen(lines->head)) * sizeof "\\u0000" + 64);
+    CHECK(lapse_is_ok(buf_printf(&line, "{\"time\":\"%s\",", time)));
+    CHECK(lapse_is_ok(text_escape_json(slice_str(lines->head), &line)));
+    CHECK(lapse_is_ok(buf_append(&line, ",", 1)));
+    CHECK(lapse_is_ok(text_escape_json(slice_str(text + 1), &line)));
+    CHECK(lapse_is_ok(buf_append(&line, "\n", 1)));
     if (statement_file_append(&lines->log->file, buf_slice(&line))) {
         CHECK(EVP_DigestUpdate(lines->digest, line.data, line.len) == 1);
         lines->n++;

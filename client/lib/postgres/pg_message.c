@@ -1,6 +1,7 @@
 #include "client/lib/postgres/pg_message.h"
 
 #include "base/check.h"
+#include "base/text.h"
 
 /* Request codes, which appear in the version field of a startup packet. */
 #define CODE_CANCEL 80877102u
@@ -198,9 +199,11 @@ lapse_result pg_write_error_report(struct buf *out, const struct pg_error_report
                   {'H', report->hint}};
     buf_init(&body, PG_OPENING_MAX);
     lapse_result result = lapse_ok();
+    char escaped[PG_OPENING_MAX / 4]; /* psql prints the fields unchanged. */
     for (size_t i = 0; i < ARRAY_LEN(fields) && lapse_is_ok(result); i++)
         if (fields[i].text != NULL)
-            result = buf_printf(&body, "%c%s%c", fields[i].field, fields[i].text, '\0');
+            result = buf_printf(&body, "%c%s%c", fields[i].field,
+                                text_escape(slice_str(fields[i].text), escaped, sizeof escaped), '\0');
     if (lapse_is_ok(result))
         result = buf_append(&body, "", 1);
     if (lapse_is_ok(result))

@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/escaped_output.h"
 
 /* How long process 1 waits for orphans after the command has exited. It equals TimeoutStopSec of
  * lapse-proxy.service. */
@@ -45,7 +46,8 @@ void init_run_as_pid_one(void)
         return;
     }
     if (command < 0) {
-        fprintf(stderr, "lapse: cannot start a process: %s; raise the container's process limit\n", strerror(errno));
+        output_escaped(stderr, "lapse: cannot start a process: %s; raise the container's process limit\n",
+                       strerror(errno));
         _exit(1);
     }
     int code = 0, status;

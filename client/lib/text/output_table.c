@@ -2,25 +2,10 @@
 
 #include <stdarg.h>
 #include <stdlib.h>
+#include <utf8proc.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "base/text.h"
-
-void output_text(FILE *out, const char *text)
-{
-    struct slice rest = slice_str(text);
-    while (rest.len > 0) {
-        size_t plain = text_plain_length(rest);
-        char escaped[TEXT_ESCAPED_SIZE];
-        fwrite(rest.data, 1, plain, out);
-        rest = slice_of(rest.data + plain, rest.len - plain);
-        if (rest.len == 0)
-            break;
-        uint32_t code = text_escape_next(&rest, escaped);
-        fputs(code == '\n' ? "\\n" : code == '\t' ? "\\t" : escaped, out);
-    }
-}
 
 /* A table may have hundreds of thousands of rows, so all cells share one buffer, and the column widths are updated as
  * cells are added. */
@@ -40,12 +25,17 @@ static void cell_begin(struct output_table *table)
     table->cells[table->n_cells++] = table->text_size;
 }
 
-/* Returns the number of UTF-8 characters in `text`. */
+/* Returns the number of terminal columns that an escaped cell occupies. */
 static int width_of(const char *text)
 {
     int width = 0;
-    for (; *text != '\0'; text++)
-        width += ((unsigned char)*text & 0xC0) != 0x80;
+    for (const utf8proc_uint8_t *at = (const utf8proc_uint8_t *)text; *at != '\0';) {
+        utf8proc_int32_t code;
+        const utf8proc_ssize_t len = utf8proc_iterate(at, -1, &code);
+        CHECK(len > 0); /* Escaped text is valid UTF-8. */
+        width += utf8proc_charwidth(code);
+        at += len;
+    }
     return width;
 }
 

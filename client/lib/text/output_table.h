@@ -1,14 +1,10 @@
-/* Text and aligned tables for terminals, with external text escaped. */
+/* Aligned tables for terminals, with external text escaped. */
 #ifndef LAPSE_CLIENT_LIB_TEXT_OUTPUT_TABLE_H
 #define LAPSE_CLIENT_LIB_TEXT_OUTPUT_TABLE_H
 
 #include <stdio.h>
 
-#include "base/result.h"
-
-/* Prints `text` on one line, and escapes control characters and bidirectional overrides, for example as <U+202E>
- * (base/text.h). Use it for all untrusted strings. */
-void output_text(FILE *out, const char *text);
+#include "base/escaped_output.h"
 
 /* A table is filled cell by cell, row by row, and printed with aligned columns. */
 struct output_table;

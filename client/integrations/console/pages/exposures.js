@@ -21,6 +21,7 @@ import {
   Loading,
   PageHead,
   notify,
+  shellWord,
   useAction,
   useFirst,
 } from './ui.js';
@@ -153,7 +154,7 @@ function Exposure({ exposure }) {
         kind !== 'EXPOSURE_CHECK_ONLY' &&
         html`
         <p class="remedy">${evidenceFor(exposure)} After checking at the resource that the access has ended, an operator can attest it:</p>
-        <${Command} text=${`lapse exposures resolve ${id} --reason TEXT`} />
+        <${Command} text=${`lapse exposures resolve ${shellWord(String(id))} --reason TEXT`} />
         ${hasRole(me, 'operator') && html`<${Attestation} id=${id} />`}`
       }
     </li>`;

@@ -127,7 +127,8 @@ export function Command({ text }) {
 }
 
 /** Quotes a word for the shell if it contains special characters. */
-export const shellWord = word => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+export const shellWord = word =>
+  /^(?![=%])[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replace(/['\\]/g, "'\\$&'")}'`;
 
 let fields = 0; // A counter for the IDs that associate labels with inputs.
 

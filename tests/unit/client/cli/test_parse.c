@@ -336,14 +336,15 @@ static void print_table(FILE *out, const void *arg)
     output_table_cell(table, "%s", "\xC3\xA4\xC3\xA4\xC3\xA4");
     output_table_cell(table, "%d", 1);
     output_table_cell(table, "%s", "");
+    output_table_strings(table, "\u6ce8\u6587", "e\u0301", "x", NULL); /* Two wide letters, and a combining accent. */
     output_table_print(table, out, "None.");
     output_table_free(table);
 }
 
-Test(cli, columns_are_aligned_by_characters)
+Test(cli, columns_are_aligned_by_their_width_on_a_terminal)
 {
     char *text = captured(print_table, NULL);
-    expect_str_eq(text, "A    B  C\n\xC3\xA4\xC3\xA4\xC3\xA4  1  -\n");
+    expect_str_eq(text, "A     B  C\n\xC3\xA4\xC3\xA4\xC3\xA4   1  -\n\u6ce8\u6587  e\u0301  x\n");
     free(text);
 }
 
