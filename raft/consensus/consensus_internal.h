@@ -99,6 +99,7 @@ struct election {
     int64_t transfer_until_ms; /* End of the grace period if a leadership transfer started `term`, or 0. */
     bool has_yielded;          /* This node has abandoned its current pre-vote in favor of another candidate. */
     uint64_t yielded_term;     /* The latest term for which it has done so, or 0. */
+    uint64_t spent_term;       /* The latest term that a node had entered when it granted a pre-vote for it, or 0. */
 };
 
 struct consensus {

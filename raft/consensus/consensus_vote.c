@@ -9,6 +9,7 @@
  * - A candidate leaves its term only after a majority has responded, and then begins with a pre-vote. libraft alone
  *   would start a new term at each timeout, and add another write to the queues of the slow disks.
  * - A node that is casting a vote ignores pre-vote requests, which would start a competing election.
+ * - A candidate skips a term that a supporter of its pre-vote has entered, because that node's vote is probably spent.
  * - A candidate sends its requests while it persists its own vote, and counts no vote until that write has completed
  *   (docs/design/replication.md#elections-on-slow-disks has the safety argument). */
 #include "base/check.h"
@@ -81,6 +82,34 @@ static struct vote_response *find_response(struct election *election, uint64_t f
     return NULL;
 }
 
+/* Returns true if a pre-vote from `from` gives this candidate a majority. libraft indexes its tally by voter. */
+static bool completes_majority(const struct consensus *core, uint64_t from)
+{
+    const struct raft *raft = &core->raft;
+    uint32_t n_voters = 0;
+    uint32_t n_granted = 0;
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        const struct raft_server *server = &raft->configuration.servers[i];
+        if (server->role == RAFT_VOTER) {
+            n_granted += server->id == from || raft->candidate_state.votes[n_voters].grant;
+            n_voters++;
+        }
+    }
+    return n_granted > n_voters / 2;
+}
+
+/* libraft: grants a pre-vote for a term in which it has already voted. The candidate would then lose that term, and
+ * wait for a whole election timeout. Returns the term for which the granted pre-vote counts. */
+static uint64_t skip_spent_term(struct consensus *core, uint64_t from, const struct message *vote)
+{
+    if (vote->envelope.term == vote->vote.term)
+        core->election.spent_term = vote->vote.term;
+    if (core->election.spent_term != vote->vote.term || !completes_majority(core, from))
+        return vote->vote.term;
+    /* The same step enters the following term, and persists it. */
+    return ++core->raft.current_term + 1;
+}
+
 lapse_result consensus_receive_vote(struct consensus *core, int64_t now_ms, uint64_t from,
                                     const struct message *message, struct lapse_error *error)
 {
@@ -99,6 +128,8 @@ lapse_result consensus_receive_vote(struct consensus *core, int64_t now_ms, uint
             term = message->envelope.term;
         else if (term != next || election->has_yielded)
             return lapse_ok();
+        else if (message->vote.granted)
+            term = skip_spent_term(core, from, message);
     } else if (is_collecting_votes(core) && !message->vote.pre_vote && term == core->raft.current_term) {
         if (member == NULL || member->role != REPLICA_VOTER)
             return lapse_ok();

@@ -68,7 +68,7 @@ system_tests = {
   'sim of G5 while points wait for a slot': ['--first', '18001', '--seeds', '4', '--with', 'waiting-points', synchronizing_runs],
   'sim G5 with waiting points and faults': ['--first', '19001', '--seeds', '6', '--with', 'waiting-points,point-kill,point-partition', short_runs],
   'sim G5 with missed locks': ['--first', '26001', '--seeds', '6', '--with', 'missed-lock,kept-sessions', short_runs],
-  'sim G5 with second streams': ['--first', '16019', '--seeds', '20', second_stream_runs],
+  'sim G5 with second streams': ['--first', '16001', '--seeds', '20', second_stream_runs],
   'sim G5 without second streams': ['--first', '17001', '--seeds', '20', '--with', 'no-second-streams,single-paths', short_runs],
   'sim G5 while calls wait for turns': ['--first', '20001', '--seeds', '3', '--with', 'busy-loops', '--twice', short_runs],
   'sim G5 ageing': ['--first', '14001', '--seeds', '20', '--with', 'ageing'],

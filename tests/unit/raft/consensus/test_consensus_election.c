@@ -231,6 +231,27 @@ Test(election, a_node_in_its_pre_vote_sends_its_vote_for_another_node_only_when_
     fixture_free(fixture);
 }
 
+Test(election, a_candidate_skips_a_term_in_which_its_supporter_has_voted)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *old = fixture_leader(fixture), *candidate = fixture_follower(fixture);
+    struct fixture_node *supporter = &fixture->nodes[5 - old->id - candidate->id];
+    const uint64_t term = fixture_status(old).term;
+    fixture_run(fixture, 50);
+    fixture_kill(old);
+    request_vote(supporter, old->id, term + 1, 1000, false);
+    fixture_run(fixture, 100);
+    expect(fixture_status(supporter).term == term + 1 && fixture_status(candidate).term == term);
+
+    replica_peer_gone(candidate->replica, old->id);
+    for (int ms = 0; ms < 100 && fixture_status(candidate).term == term; ms++)
+        fixture_run(fixture, 1);
+    expect_eq(fixture_status(candidate).term, term + 2, "the candidate cannot win the term that it has started");
+    expect_eq(fixture_leader(fixture), candidate);
+    expect_eq(fixture_status(candidate).term, term + 2);
+    fixture_free(fixture);
+}
+
 Test(election, the_loser_of_a_pre_vote_tie_among_five_nodes_yields_once_per_term)
 {
     struct fixture *fixture = fixture_new(5, 5);
