@@ -1,4 +1,8 @@
-/* Notifications to systemd (sd_notify). They do nothing outside a Type=notify unit. Any thread may send them. */
+/* Notifications to systemd (sd_notify). Any thread may send them, and they do nothing outside a Type=notify unit.
+ *
+ * sd_notify blocks while systemd does not read its socket, as during a daemon-reload. The functions that report a state
+ * therefore only record it. A thread of this module sends what systemd has not received yet, and retries after a
+ * failure. A newer state replaces an unsent one of the same kind, so no queue can fill up. */
 #ifndef LAPSE_BASE_NOTIFY_H
 #define LAPSE_BASE_NOTIFY_H
 
@@ -8,11 +12,13 @@
 
 #include "base/result.h"
 
-/* Returns FAILED_PRECONDITION if systemd expects notifications and this build cannot send them (-Dsystemd=disabled).
- * A service calls this first, because systemd would otherwise kill it after the start timeout. */
-lapse_result notify_check_support(struct lapse_error *error) LAPSE_MUST_USE;
+/* Starts the thread if systemd expects notifications. A service calls this once, before it reports a state. Returns
+ * FAILED_PRECONDITION if this build cannot send them (-Dsystemd=disabled), or RESOURCE_EXHAUSTED if the thread cannot
+ * start, because systemd would otherwise kill the service after the start timeout. */
+lapse_result notify_start(struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Stores descriptors at systemd for the service's next process. Returns false if they could not be sent. */
+/* Stores descriptors at systemd for the service's next process. Returns false if they could not be sent. This function
+ * and the next one wait for systemd, so call them only after the loops have stopped or before they start. */
 bool notify_store_descriptors(const int *fds, size_t n);
 /* Returns the number of descriptors that systemd has passed, from NOTIFY_FIRST_DESCRIPTOR on, and removes them from its
  * store. It changes the environment, so no other thread may be running. */
@@ -27,9 +33,8 @@ void notify_ready(void);
 void notify_reloading(void);
 /* Reports that a clean shutdown has begun. */
 void notify_stopping(void);
-/* Returns half of the watchdog timeout in microseconds, or 0 if the unit has no watchdog. */
-uint64_t notify_watchdog_interval_us(void);
-/* Resets the watchdog. Call it from the loop whose progress shows that the service is alive. */
+/* Resets the watchdog, if the unit has one and a third of its timeout has passed. Call it regularly from the loop whose
+ * progress shows that the service is alive. */
 void notify_watchdog(void);
 
 #endif

@@ -78,7 +78,6 @@ struct core {
 
     /* housekeeping.c */
     uint64_t housekeeping_rounds;
-    int64_t watchdog_us, watchdog_fed_us; /* The systemd watchdog. The interval is 0 if it is disabled. */
     struct core_probe probes[CORE_PROBES];
     uint32_t silent_rounds; /* Housekeeping rounds since a readiness check last succeeded. */
     bool has_no_policy;     /* The last round found that no policy is in force. */

@@ -153,7 +153,7 @@ int lapsed_serve(const struct lapsed_service *service)
     struct config config = *service->config;
     struct lapse_error error;
 
-    if (!lapse_is_ok(notify_check_support(&error)))
+    if (!lapse_is_ok(notify_start(&error)))
         return lapsed_fail(&error);
     log_setup(service->config->log_level, service->config->log_format, 2);
     log_queue_start();

@@ -1,13 +1,16 @@
 """Tests that a stalled log reader stops no program, and that /healthz detects a stalled event loop."""
 
+import collections
 import contextlib
 import ctypes
 import os
 import re
 import signal
 import socket
+import struct
 import subprocess
 import unittest
+from unittest import mock
 
 import pytest
 
@@ -140,6 +143,42 @@ class StalledPrograms(unittest.TestCase):
             program.send_signal(signal.SIGINT)
         self.assertEqual([program.wait(WAIT_TIMEOUT_S) for program in programs], [0] * len(programs))
         self.assertEqual(node.kill(signal.SIGTERM), 0)
+
+    def test_G11_a_busy_systemd_stops_no_program_and_misses_no_notification(self):
+        cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        node, path = cluster.nodes[0], str(cluster.dir / "notify")
+        systemd = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        systemd.bind(path)
+        systemd.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as other:
+                    other.sendto(b"STATUS=another service", path)
+        with mock.patch.dict(os.environ, NOTIFY_SOCKET=path):
+            points = [self.start_point(cluster, kind, subprocess.DEVNULL)[0] for kind in POINTS if is_built(kind)]
+            with mock.patch.dict(os.environ, WATCHDOG_USEC="300000"):
+                self.restart_node(node, subprocess.DEVNULL)
+        for point in points:
+            point.send_signal(signal.SIGHUP)
+        grant = cluster.request_active(subject=principal("dev1"), actions=["read"])
+        cluster.lapse("operator", "revoke", grant.id, "--reason", "test", "--until", "received")
+
+        received = collections.defaultdict(list)
+        systemd.settimeout(WAIT_TIMEOUT_S)
+
+        def receive_until(process, state, count):
+            while received[process.pid].count(state) < count:
+                message, [(_, _, sender)], _, _ = systemd.recvmsg(4096, socket.CMSG_SPACE(12))
+                if not message.startswith(b"STATUS="):
+                    received[struct.unpack("3i", sender)[0]].append(message.decode().split()[0])
+
+        receive_until(node.process, "WATCHDOG=1", 3)
+        receive_until(node.process, "READY=1", 1)
+        for point in points:
+            receive_until(point, "READY=1", 2)
+            point.send_signal(signal.SIGINT)
+            receive_until(point, "STOPPING=1", 1)
+            self.assertEqual(received[point.pid], ["READY=1", "RELOADING=1", "READY=1", "STOPPING=1"])
 
     def test_a_fatal_error_exits_with_or_without_a_reader(self):
         cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))

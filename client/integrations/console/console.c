@@ -232,7 +232,7 @@ lapse_result console_run(const struct console_options *options, struct lapse_err
         .options = options, .shares.lock = PTHREAD_MUTEX_INITIALIZER, .gate = PTHREAD_MUTEX_INITIALIZER};
     struct main_loop main_loop;
     int fd = -1;
-    lapse_result result = notify_check_support(error);
+    lapse_result result = notify_start(error);
     if (lapse_is_ok(result))
         result = check_address(options->address, error);
     if (!lapse_is_ok(result))

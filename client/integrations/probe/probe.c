@@ -363,7 +363,7 @@ lapse_result probe_run(const struct probe_config *config, struct lapse_error *er
     struct prober *prober = prober_new(config);
     struct metrics_port port = {
         .config = &config->cluster, .render = render_metrics, .is_ready = is_ready, .arg = prober};
-    lapse_result result = notify_check_support(error);
+    lapse_result result = notify_start(error);
     if (lapse_is_ok(result))
         result = metrics_port_start(&port, error);
     if (lapse_is_ok(result)) {
