@@ -24,9 +24,11 @@ faulty_guard = shared_module('faulty-guard', 'bench/faulty_guard.c', client_rpc[
 # A preloaded library that simulates a machine's boot ID and hardware address.
 other_machine = shared_module('other-machine', 'agent/other_machine.c', override_options: ['b_sanitize=none'],
   dependencies: dependency('dl'))
+# A preloaded library that simulates how Linux 5.15 destroys sockets. _FORTIFY_SOURCE would define read itself.
+old_kernel = shared_module('old-kernel', 'agent/old_kernel.c', c_args: '-U_FORTIFY_SOURCE', override_options: ['b_sanitize=none'])
 # Without optimization, the compiler keeps the faults and their stack frames.
 crash_probe = executable('crash-probe', 'operations/crash_probe.c', crash_sources, dependencies: base_dep,
   c_args: ['-U_FORTIFY_SOURCE', '-Wno-unused-parameter'], override_options: 'optimization=0')
 # Exits without closing its guard.
 exit_probe = executable('exit-probe', 'enforcement/exit_probe.c', dependencies: [client_dep, ssl_dep, threads_dep])
-e2e_programs = [grpc_echo, guard_probe, request_grants, oidc_probe, faulty_guard, other_machine, crash_probe, exit_probe]
+e2e_programs = [grpc_echo, guard_probe, request_grants, oidc_probe, faulty_guard, other_machine, old_kernel, crash_probe, exit_probe]

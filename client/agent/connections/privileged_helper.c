@@ -118,7 +118,7 @@ bool helper_has_port(const struct helper_ports *ports, uint16_t port)
     return false;
 }
 
-/* Closes the TCP socket with this cookie. Returns 0 if it is gone, or an errno. */
+/* Closes the TCP socket with this cookie. Returns 0 if it can carry no more data, or an errno. */
 static int close_socket(struct sockets *sockets, const struct close_request *request)
 {
     struct agent_connection connection = request->connection;
@@ -126,12 +126,17 @@ static int close_socket(struct sockets *sockets, const struct close_request *req
     connection.mptcp_token = 0;
     if (sockets_is_gone(sockets, &connection, request->cookie))
         return 0;
-    if (sockets_lookup(sockets, &connection, &found) != SOCKET_OPEN)
-        return EBUSY;
-    int failed = sockets_destroy(sockets, &connection, request->cookie);
-    if (failed != 0 && failed != ENOENT)
-        return failed;
-    return sockets_is_gone(sockets, &connection, request->cookie) ? 0 : EBUSY;
+    /* Without a connection, the kernel would select the listener. */
+    const int failed = sockets_lookup(sockets, &connection, &found) == SOCKET_OPEN
+                           ? sockets_destroy(sockets, &connection, request->cookie)
+                           : EBUSY;
+    /* The connection may also have ended on its own in the meantime. */
+    if (sockets_is_gone(sockets, &connection, request->cookie))
+        return 0;
+    if (failed != 0)
+        return failed == ENOENT ? EBUSY : failed;
+    /* An orphan that remains has no process to read from it, and no more data to send. */
+    return found.is_orphan ? 0 : EBUSY;
 }
 
 /* Closes a connection. Returns 0 if it is gone, or an errno. The request is not trusted, because the agent may be
