@@ -5,12 +5,12 @@
  * support. The output uses the field names of the .proto files and omits unset fields. It has full names for enum
  * values, base64 for bytes, and strings for 64-bit numbers.
  *
- * The parser accepts field names as in the .proto files or in lowerCamelCase, 64-bit numbers as strings or numbers, and
- * enums as names or numbers. null means that a field is absent. It is stricter than protobuf, and rejects:
- * - an unknown field, which the error names;
+ * The parser accepts field names as in the .proto files or in lowerCamelCase, integers as strings or numbers in any
+ * notation, enums as names or numbers, and base64 in both alphabets, with or without padding. null means that a field
+ * is absent. It rejects:
+ * - an unknown or repeated field, which the error names;
  * - a value of the wrong type;
- * - a number that is out of range or has a fraction;
- * - base64 with another alphabet or without padding;
+ * - a number that is out of range or not whole;
  * - two members of one `oneof`.
  *
  * This is a separate library, so that liblapse does not depend on JSON. All functions are thread-safe. */
@@ -48,7 +48,8 @@ lapse_result json_of_value(json_t *value, struct buf *out) LAPSE_MUST_USE;
  * `out` may hold a fragment that the caller must discard. */
 lapse_result json_to_message(const char *name, struct slice text, struct buf *out,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Works like json_to_message() for JSON that is already parsed. */
+/* Works like json_to_message() for parsed JSON that Lapse has written. It accepts only padded standard base64, and no
+ * number that jansson has read as a real. */
 lapse_result json_value_to_message(const char *name, const json_t *value, struct buf *out,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 

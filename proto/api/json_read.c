@@ -1,6 +1,5 @@
 /* Converts JSON to an encoded message. Fields are written in ascending order regardless of their order in the JSON, so
  * each message has exactly one encoding. */
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/base64.h"
@@ -8,12 +7,15 @@
 #include "base/limits.h"
 #include "base/wire.h"
 #include "proto/api/json.h"
+#include "proto/api/json_number.h"
 #include "proto/api/schema_index.h"
 
 struct parser {
     struct wire_writer writer;
     struct lapse_error *error;
     const struct schema_message *message; /* The message being read, for error messages. */
+    bool has_quoted_numbers;              /* json_number_quote has changed the input. */
+    bool accepts_any_base64;
 };
 
 #define SLICE(slice) (int)(slice).len, (const char *)(slice).data
@@ -26,64 +28,65 @@ static lapse_result refuse_field(const struct parser *parser, const struct schem
 
 /* --- Numbers ------------------------------------------------------------------------------------------------------ */
 
-/* Reads a decimal integer from a JSON number or string. */
-static bool read_signed(const json_t *value, int64_t *number)
+static struct slice string_of(const json_t *value)
 {
-    const char *text = json_string_value(value);
-    char *end;
-    if (json_is_integer(value)) {
-        *number = json_integer_value(value);
-        return true;
-    }
-    if (text == NULL || text[strspn(text, "-0123456789")] != '\0')
+    return slice_of(json_string_value(value), json_string_length(value));
+}
+
+static bool is_quoted_number(const struct parser *parser, const json_t *value)
+{
+    return parser->has_quoted_numbers && slice_starts_with(string_of(value), slice_str(JSON_NUMBER_MARK));
+}
+
+/* Reads an integer from a JSON number or string. The range is from `-negative_max` to `max`, and a negative result is
+ * in two's complement. */
+static bool read_integer(const struct parser *parser, const json_t *value, uint64_t negative_max, uint64_t max,
+                         uint64_t *number)
+{
+    const json_int_t plain = json_integer_value(value);
+    struct json_integer integer = {plain < 0, plain < 0 ? -(uint64_t)plain : (uint64_t)plain};
+    const struct slice text =
+        is_quoted_number(parser, value) ? slice_skip(string_of(value), strlen(JSON_NUMBER_MARK)) : string_of(value);
+    if (!json_is_integer(value) && !json_number_parse(text, &integer))
         return false;
-    errno = 0;
-    *number = strtoll(text, &end, 10);
-    return end != text && *end == '\0' && errno == 0;
+    *number = integer.is_negative ? -integer.magnitude : integer.magnitude;
+    return integer.magnitude <= (integer.is_negative ? negative_max : max);
 }
 
-static bool read_unsigned(const json_t *value, uint64_t max, uint64_t *number)
+static bool read_enum(const struct parser *parser, const struct schema_enum *enumeration, const json_t *value,
+                      uint64_t *number)
 {
-    if (!json_is_integer(value))
-        return slice_to_number(slice_str(json_string_value(value)), max, number);
-    *number = (uint64_t)json_integer_value(value);
-    return json_integer_value(value) >= 0 && *number <= max;
-}
-
-static bool read_enum(const struct schema_enum *enumeration, const json_t *value, uint64_t *number)
-{
-    const char *name = json_string_value(value);
-    const struct schema_value *found = name == NULL ? NULL : schema_value_by_name(enumeration, slice_str(name));
-    int64_t given = found != NULL ? found->number : 0;
-    const bool is_valid = found != NULL || (read_signed(value, &given) && given >= INT32_MIN && given <= INT32_MAX);
-    *number = (uint64_t)given;
-    return is_valid;
+    const struct schema_value *found = schema_value_by_name(enumeration, string_of(value));
+    if (found == NULL)
+        return read_integer(parser, value, INT32_MAX + 1ull, INT32_MAX, number);
+    *number = (uint64_t)(int64_t)found->number;
+    return true;
 }
 
 static lapse_result read_number(const struct parser *parser, const struct schema_field *field, const json_t *value,
                                 uint64_t *number)
 {
-    int64_t of_sign = 0;
     switch (field->type) {
     case SCHEMA_BOOL:
         *number = json_is_true(value);
         return json_is_boolean(value) ? lapse_ok() : refuse_field(parser, field, "true or false");
     case SCHEMA_ENUM:
-        return read_enum(field->enumeration, value, number)
+        return read_enum(parser, field->enumeration, value, number)
                    ? lapse_ok()
                    : refuse_field(parser, field, "one of the value names of its enum");
     case SCHEMA_INT64:
-        if (!read_signed(value, &of_sign))
-            return refuse_field(parser, field, "a signed 64-bit integer");
-        *number = (uint64_t)of_sign;
-        return lapse_ok();
+        return read_integer(parser, value, INT64_MAX + 1ull, INT64_MAX, number)
+                   ? lapse_ok()
+                   : refuse_field(parser, field, "a signed 64-bit integer");
     case SCHEMA_UINT64:
-        return read_unsigned(value, UINT64_MAX, number) ? lapse_ok()
-                                                        : refuse_field(parser, field, "an unsigned 64-bit integer");
+        return read_integer(parser, value, 0, UINT64_MAX, number)
+                   ? lapse_ok()
+                   : refuse_field(parser, field, "an unsigned 64-bit integer");
     default:
         CHECK(field->type == SCHEMA_UINT32);
-        return read_unsigned(value, UINT32_MAX, number) ? lapse_ok()
-                                                        : refuse_field(parser, field, "an unsigned 32-bit integer");
+        return read_integer(parser, value, 0, UINT32_MAX, number)
+                   ? lapse_ok()
+                   : refuse_field(parser, field, "an unsigned 32-bit integer");
     }
 }
 
@@ -99,13 +102,27 @@ static void put_bytes(struct parser *parser, const struct schema_field *field, s
         wire_put_bytes(&parser->writer, field->number, bytes);
 }
 
+/* Converts the URL-safe alphabet to the standard one, and pads text that has no padding. Returns the new length. */
+static size_t standardize_base64(char *text, size_t len)
+{
+    const bool is_padded = memchr(text, '=', len) != NULL;
+    for (size_t i = 0; i < len; i++)
+        text[i] = (char)(text[i] == '-' ? '+' : text[i] == '_' ? '/' : text[i]);
+    while (!is_padded && len % 4 != 0)
+        text[len++] = '=';
+    return len;
+}
+
 static lapse_result convert_bytes(struct parser *parser, const struct schema_field *field, const json_t *value)
 {
     size_t size = json_string_length(value), len = 0;
     if (!json_is_string(value))
         return refuse_field(parser, field, "a base64 string");
+    char *text = memcpy(mem_alloc(size + sizeof "==="), json_string_value(value), size);
+    size = parser->accepts_any_base64 ? standardize_base64(text, size) : size;
     uint8_t *bytes = mem_alloc(size / 4 * 3 + 1);
-    bool ok = base64_decode(slice_of(json_string_value(value), size), bytes, &len);
+    bool ok = base64_decode(slice_of(text, size), bytes, &len);
+    free(text);
     if (ok)
         put_bytes(parser, field, slice_of(bytes, len));
     free(bytes);
@@ -139,9 +156,9 @@ static lapse_result convert_value(struct parser *parser, const struct schema_fie
     if (field->type == SCHEMA_MESSAGE)
         return convert_nested(parser, field, value, depth);
     if (field->type == SCHEMA_STRING) {
-        if (!json_is_string(value))
+        if (!json_is_string(value) || is_quoted_number(parser, value))
             return refuse_field(parser, field, "a string");
-        put_bytes(parser, field, slice_of(json_string_value(value), json_string_length(value)));
+        put_bytes(parser, field, string_of(value));
         return lapse_ok();
     }
     lapse_result result = read_number(parser, field, value, &number);
@@ -233,15 +250,19 @@ static lapse_result convert_message(struct parser *parser, const struct schema_m
     return result;
 }
 
-lapse_result json_value_to_message(const char *name, const json_t *value, struct buf *out, struct lapse_error *error)
+static lapse_result convert_root(struct parser *parser, const char *name, const json_t *value)
 {
     const struct schema_message *message = schema_find_message(slice_str(name));
-    struct parser parser = {.writer = wire_writer(out), .error = error};
     if (message == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "unknown message type %s", name);
+        return lapse_fail(parser->error, LAPSE_INVALID_ARGUMENT, "unknown message type %s", name);
     if (!json_is_object(value))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a JSON object", name);
-    return convert_message(&parser, message, value, 0);
+        return lapse_fail(parser->error, LAPSE_INVALID_ARGUMENT, "%s must be a JSON object", name);
+    return convert_message(parser, message, value, 0);
+}
+
+lapse_result json_value_to_message(const char *name, const json_t *value, struct buf *out, struct lapse_error *error)
+{
+    return convert_root(&(struct parser){.writer = wire_writer(out), .error = error}, name, value);
 }
 
 lapse_result json_to_message(const char *name, struct slice text, struct buf *out, struct lapse_error *error)
@@ -250,10 +271,17 @@ lapse_result json_to_message(const char *name, struct slice text, struct buf *ou
     if (text.len > LIMIT_JSON_IN)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the JSON input exceeds the limit of %u bytes",
                           LIMIT_JSON_IN);
+    struct buf quoted;
+    struct parser parser = {.writer = wire_writer(out),
+                            .error = error,
+                            .has_quoted_numbers = json_number_quote(text, &quoted),
+                            .accepts_any_base64 = true};
+    text = parser.has_quoted_numbers ? buf_slice(&quoted) : text;
     json_t *value = json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, &cause);
+    buf_free(&quoted);
     if (value == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid JSON: %s (line %d)", cause.text, cause.line);
-    lapse_result result = json_value_to_message(name, value, out, error);
+    lapse_result result = convert_root(&parser, name, value);
     json_decref(value);
     return result;
 }

@@ -1,6 +1,7 @@
 """Tests that Lapse's JSON matches protobuf's JSON mapping in both directions. Random messages of each type are passed
 through Lapse's converter and through json_format."""
 
+import base64
 import json
 import random
 import subprocess
@@ -13,7 +14,7 @@ from tests.support.harness import BUILD, messages
 PROBE = BUILD / "tests/unit/proto/json-probe"
 FILES = ["objects", "grant", "grants", "cluster", "audit", "enforcement", "governance", "export"]
 ROUNDS = 20
-STRINGS = ["", "user:dev1", 'a "quoted" \\ text\n', "é € 😀", "\x01\x7f\x85", "</script>"]
+STRINGS = ["", "user:dev1", 'a "quoted" \\ text\n', "é € 😀", "\x01\x7f\x85", "</script>", '\\" 1e3 \\']
 NUMBERS = {
     "int64": [0, 1, -1, 2**53 + 1, 2**63 - 1, -(2**63)],
     "uint64": [0, 1, 2**53 + 1, 2**64 - 1],
@@ -38,7 +39,16 @@ REFUSED = [
     ("Event", '{"receipts":[null]}', "receipts"),
     ("Event", '{"grant":{"break_glass":"true"}}', "break_glass"),
     ("Event", '{"grant":{"uses":4294967296}}', "uses"),
-    ("Event", '{"grant":{"token_sha256":"YWI"}}', "token_sha256"),
+    ("Event", '{"revision":1.8446744073709551616e19}', "revision"),
+    ("Event", '{"revision":1.0000000000000000001}', "revision"),
+    ("Event", '{"revision":"1e-1"}', "revision"),
+    ("Event", '{"revision":"1e99999999999999999999"}', "revision"),
+    ("Event", '{"revision":"1."}', "revision"),
+    ("Event", '{"revision":01.0}', "JSON"),
+    ("Event", '{"actor":1.0}', "actor"),
+    ("Event", '{"grant":{"token_sha256":1e10}}', "token_sha256"),
+    ("Event", '{"grant":{"token_sha256":"Y"}}', "token_sha256"),
+    ("Event", '{"grant":{"token_sha256":"YQ="}}', "token_sha256"),
     ("Event", '{"grant":{"token_sha256":"YWJ="}}', "token_sha256"),
     ("Event", '{"actor":"a","actor":"b"}', "duplicate"),
     ("Event", '{"actor":"\\u0000"}', "JSON"),
@@ -93,7 +103,34 @@ def fill(message, chance, depth=0):
     return message
 
 
-def check(probe, message):
+def respell_value(field, value, chance):
+    """Returns another valid JSON text for a value that json_format has written."""
+    if field.type == field.TYPE_MESSAGE:
+        return respell(field.message_type, value, chance)
+    if field.type == field.TYPE_BYTES:
+        text = chance.choice([base64.b64encode, base64.urlsafe_b64encode])(base64.b64decode(value)).decode()
+        return json.dumps(chance.choice([text, text.rstrip("=")]))
+    if field.type in (field.TYPE_BOOL, field.TYPE_STRING):
+        return json.dumps(value, ensure_ascii=chance.random() < 0.5)
+    number = field.enum_type.values_by_name[value].number if field.type == field.TYPE_ENUM else int(value)
+    sign, digits = "-" if number < 0 or (number == 0 and chance.random() < 0.5) else "", str(abs(number))
+    forms = [digits, f"{digits}.00", f"{digits}e0", f"0.{digits}E+{len(digits)}", f"{abs(number) * 100}.0e-2"]
+    return chance.choice(["{}", '"{}"']).format(sign + chance.choice(forms))
+
+
+def respell(descriptor, members, chance):
+    texts = []
+    for field in chance.sample(list(descriptor.fields), len(descriptor.fields)):
+        value = members.get(field.name)
+        if isinstance(value, list):
+            text = f"[{','.join(respell_value(field, each, chance) for each in value)}]"
+        else:
+            text = "null" if value is None else respell_value(field, value, chance)
+        texts.append(f'"{chance.choice([field.name, field.json_name])}" : {text}')
+    return f"{{{', '.join(texts)}}}"
+
+
+def check(probe, message, chance):
     """Returns a description of the mismatch, if there is one."""
     name, data = message.DESCRIPTOR.full_name, message.SerializeToString(deterministic=True)
     ours = probe.ask("to-json", name, data.hex())
@@ -101,8 +138,8 @@ def check(probe, message):
         return f"{name}: protobuf writes this otherwise: {ours}"
     if json_format.Parse(ours, type(message)()) != message:
         return f"{name}: protobuf reads something else in {ours}"
-    for original_names in (True, False):
-        theirs = json_format.MessageToJson(message, preserving_proto_field_name=original_names, indent=None)
+    texts = [json_format.MessageToJson(message, preserving_proto_field_name=b, indent=None) for b in (True, False)]
+    for theirs in *texts, respell(message.DESCRIPTOR, json.loads(ours), chance):
         read = probe.ask("to-bytes", name, theirs)
         if read != data.hex():
             return f"{name}: we read {read} in {theirs}"
@@ -122,7 +159,7 @@ def test_random_messages_have_the_same_json_as_in_protobuf(probe):
         getattr(module, name) for module in map(messages, FILES) for name in module.DESCRIPTOR.message_types_by_name
     ]
     assert len(kinds) * ROUNDS >= 1000
-    faults = [fault for kind in kinds for _ in range(ROUNDS) if (fault := check(probe, fill(kind(), chance)))]
+    faults = [fault for kind in kinds for _ in range(ROUNDS) if (fault := check(probe, fill(kind(), chance), chance))]
     assert not faults, "\n".join(faults[:20])
 
 
