@@ -35,7 +35,7 @@ static lapse_result check_authority(const struct pki_kind *kind, struct pki_auth
         ERR_clear_error();
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s.key does not belong to %s.pem", file, file);
     }
-    if (X509_cmp_current_time(X509_get0_notAfter(authority->certificate)) < 0)
+    if (ASN1_TIME_cmp_time_t(X509_get0_notAfter(authority->certificate), time(NULL)) <= 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s.pem has expired; create a new CA", file);
     if (!certificate_authority_domain(authority->certificate, authority->domain))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,

@@ -28,10 +28,15 @@ static bool set_serial(X509 *certificate)
 
 static bool set_subject(X509 *certificate, const char *common_name)
 {
-    X509_NAME *name = X509_get_subject_name(certificate);
-    return X509_NAME_add_entry_by_txt(name, "O", MBSTRING_UTF8, (const unsigned char *)"Lapse", -1, -1, 0) == 1 &&
-           (common_name == NULL ||
-            X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8, (const unsigned char *)common_name, -1, -1, 0) == 1);
+    X509_NAME *name = X509_NAME_new();
+    const bool done =
+        name != NULL &&
+        X509_NAME_add_entry_by_txt(name, "O", MBSTRING_UTF8, (const unsigned char *)"Lapse", -1, -1, 0) == 1 &&
+        (common_name == NULL ||
+         X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8, (const unsigned char *)common_name, -1, -1, 0) == 1) &&
+        X509_set_subject_name(certificate, name) == 1;
+    X509_NAME_free(name);
+    return done;
 }
 
 bool pki_certificate_extend(X509 *certificate, X509 *issuer, int nid, const char *value)

@@ -111,6 +111,9 @@ int main(int argc, char **argv)
     const struct lapse_guard_callbacks callbacks = {.on_state =
                                                         strcmp(when, "callback") == 0 ? exit_from_callback : NULL};
     CHECK(atexit(run_last) == 0);
+#if OPENSSL_VERSION_MAJOR >= 4 /* OpenSSL 4 has no exit handlers, so this one takes the place of its cleanup. */
+    CHECK(atexit(report_cleanup) == 0);
+#endif
     if (has_caller) {
         use_openssl();
         CHECK(atexit(join_caller) == 0);
@@ -118,7 +121,10 @@ int main(int argc, char **argv)
         CHECK(pthread_create(&caller, NULL, call_continuously, NULL) == 0);
     }
     CHECK(lapse_is_ok(lapse_guard_open(&options, &callbacks, NULL, &guard, NULL)));
-    CHECK(OPENSSL_atexit(report_cleanup) == 1 && atexit(run_first) == 0);
+#if OPENSSL_VERSION_MAJOR < 4
+    CHECK(OPENSSL_atexit(report_cleanup) == 1);
+#endif
+    CHECK(atexit(run_first) == 0);
     is_started = true;
 
     CHECK(usleep((useconds_t)atoi(argv[2])) == 0);

@@ -155,8 +155,10 @@ static inline void fixture_sign(const char *dir, const char *name, const struct 
     expect(X509_set_version(leaf, 2) == 1 && ASN1_INTEGER_set(X509_get_serialNumber(leaf), 7) == 1);
     (void)X509_gmtime_adj(X509_getm_notBefore(leaf), dated ? wanted->from_s : -3600);
     (void)X509_gmtime_adj(X509_getm_notAfter(leaf), dated ? wanted->until_s : 3600);
-    X509_NAME *subject = X509_get_subject_name(leaf);
+    X509_NAME *subject = X509_NAME_new();
     (void)X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC, (const unsigned char *)name, -1, -1, 0);
+    expect(X509_set_subject_name(leaf, subject) == 1);
+    X509_NAME_free(subject);
     expect(X509_set_issuer_name(leaf, X509_get_subject_name(above)) == 1 && X509_set_pubkey(leaf, key) == 1);
     fixture_extend(leaf, above, NID_basic_constraints,
                    wanted->constraints == NULL ? "critical,CA:FALSE" : wanted->constraints);
