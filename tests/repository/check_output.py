@@ -31,7 +31,7 @@ OWN_TEXT = re.compile(r"[A-Z_]+|.*example\w*|.*\.help")
 # These values need no quotes: the results of base/shell.h, the IDs that the cluster generates, and the program's text.
 SHELL_WORDS = re.compile(
     r"""(.*\?\ )?(SHELL_WORD|SHELL_SLICE|shell_suggest)\(.*|\w*quoted\w*
-    |(.*[.>_])?(id|grant)
+    |id|.*boot_id|(.*[.>])?(grant|task)((_|\.|->)id)?
     |.*command(->name|->operands)?|flag->\w+|lapse_version\(\)|file_group_hint\(.*""",
     re.X,
 )

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/text.h"
 #include "node/limits.h"
 #include "node/identity/scim/scim_message.h"
 
@@ -90,11 +91,11 @@ bool scim_fail(struct scim_error *error, unsigned status, const char *type, cons
 {
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(error->detail, sizeof error->detail, format, args);
+    char detail[sizeof error->detail];
+    (void)vsnprintf(detail, sizeof detail, format, args);
     va_end(args);
-    /* The detail may quote a request and be truncated within a character, so reduce it to ASCII. */
-    for (char *at = error->detail; *at != '\0'; at++)
-        *at = *at < ' ' || *at > '~' ? '?' : *at;
+    /* The detail may quote a request, and be truncated within a character. */
+    (void)text_escape(slice_str(detail), error->detail, sizeof error->detail);
     error->status = status;
     error->type = type;
     return false;
