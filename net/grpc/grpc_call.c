@@ -357,7 +357,10 @@ const struct grpc_method *grpc_call_find_method(const struct grpc_connection *co
 
 void grpc_call_on_header(struct grpc_call *call, struct slice name, struct slice value)
 {
-    if (equals_string(name, ":method")) {
+    /* The rejection of a request with large headers needs only the content type, which selects its format. */
+    if (call->has_large_headers) {
+        call->is_grpc = equals_string(name, "content-type") ? grpc_content_type_is_ours(value) : call->is_grpc;
+    } else if (equals_string(name, ":method")) {
         call->is_post = equals_string(value, "POST");
         call->is_get = !call->is_post && equals_string(value, "GET");
     } else if (equals_string(name, ":path")) {
@@ -435,13 +438,33 @@ static bool reject_if_not_admitted(struct grpc_call *call)
     return call->finished;
 }
 
+static void refuse_large_headers(struct grpc_call *call)
+{
+    char message[LAPSE_ERROR_MESSAGE_SIZE];
+    (void)snprintf(message, sizeof message,
+                   "the request's headers exceed the limit of %" PRIu32 " bytes; send less metadata, or use POST",
+                   call->connection->limits.header_bytes_max);
+    increment_counter(&grpc_server_counters.refused_headers);
+    call->reset_after = true;
+    grpc_call_finish(call, LAPSE_RESOURCE_EXHAUSTED, message);
+}
+
 void grpc_call_on_headers_done(struct grpc_call *call)
 {
+    if (call->headers_done) { /* These are trailers. */
+        if (call->has_large_headers)
+            refuse_large_headers(call);
+        return;
+    }
     bool is_http = !call->is_grpc && call->connection->handler.transcoder != NULL;
     call->headers_done = true;
     if (!is_http)
         grpc_http_free(call);
-    if (is_http ? !grpc_http_begin(call) : reject_if_invalid(call))
+    else
+        grpc_http_prepare(call);
+    if (call->has_large_headers)
+        refuse_large_headers(call);
+    if (call->has_large_headers || (is_http ? !grpc_http_begin(call) : reject_if_invalid(call)))
         return;
     if (!reject_if_not_admitted(call))
         h2_timer_at(&call->connection->h2, grpc_call_due_ms(call));
@@ -543,13 +566,49 @@ static int64_t deadline_due_ms(const struct grpc_call *call)
     return call->finished || !call->headers_done ? INT64_MAX : call->deadline_ms;
 }
 
+static int64_t stall_due_ms(const struct grpc_call *call)
+{
+    return call->is_abandoned ? call->progress_ms + call->connection->limits.request_timeout_ms
+                              : min_i64(request_due_ms(call), response_due_ms(call));
+}
+
+bool grpc_call_is_stalled(const struct grpc_call *call, int64_t now_ms)
+{
+    return call->is_abandoned || stall_due_ms(call) <= now_ms;
+}
+
+/* Ends a stalled call, and leaves the other calls of its connection alone. A gRPC client gets the status of a lost
+ * connection, so that it retries in the same way. */
+static void abandon_call(struct grpc_call *call, int64_t now_ms)
+{
+    const bool can_send_status = call->http == NULL && (!call->finished || call->outbox.bytes > 0);
+    const char *message = call->finished ? "the client did not read the response in time; retry the call"
+                                         : "the request did not arrive completely in time; retry the call";
+    grpc_call_clear(call);
+    call->is_abandoned = true;
+    call->progress_ms = now_ms;
+    if (can_send_status) {
+        free(call->status_text);
+        free(call->status_details);
+        call->status_text = call->status_details = NULL;
+        call->finished = false;
+        grpc_call_refuse_message(call, LAPSE_UNAVAILABLE, message);
+    } else {
+        if (!call->finished)
+            set_status(call, LAPSE_UNAVAILABLE, NULL);
+        check_submission(call, nghttp2_submit_rst_stream(call->connection->h2.session, NGHTTP2_FLAG_NONE,
+                                                         call->stream_id, NGHTTP2_CANCEL));
+    }
+    notify_closed(call);
+}
+
 int64_t grpc_call_due_ms(const struct grpc_call *call)
 {
-    const int64_t due_ms = min_i64(min_i64(request_due_ms(call), response_due_ms(call)), deadline_due_ms(call));
+    const int64_t due_ms = min_i64(stall_due_ms(call), deadline_due_ms(call));
     return call->http == NULL ? due_ms : min_i64(due_ms, grpc_http_due_ms(call));
 }
 
-bool grpc_call_handle_timeouts(struct grpc_call *call, int64_t now_ms)
+bool grpc_call_handle_timeouts(struct grpc_call *call, int64_t now_ms, bool has_bystanders)
 {
     if (deadline_due_ms(call) <= now_ms) {
         /* Keep queued output for plain HTTP: the status follows in the body, and a truncated event would corrupt it. */
@@ -558,10 +617,16 @@ bool grpc_call_handle_timeouts(struct grpc_call *call, int64_t now_ms)
         grpc_call_finish(call, LAPSE_DEADLINE_EXCEEDED, "the call's deadline passed before the server responded");
         notify_closed(call);
     }
-    if (request_due_ms(call) <= now_ms)
-        return h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD, "an incomplete request that timed out"), false;
-    if (response_due_ms(call) <= now_ms)
-        return h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD, "requests without reading the responses"), false;
+    if (stall_due_ms(call) <= now_ms) {
+        /* An incomplete header block blocks the whole connection, and so does a reset that cannot be sent. */
+        if (!has_bystanders || !call->headers_done || call->is_abandoned) {
+            (void)h2_refuse(&call->connection->h2, H2_REFUSED_FLOOD,
+                            request_due_ms(call) <= now_ms ? "an incomplete request that timed out"
+                                                           : "requests without reading the responses");
+            return false;
+        }
+        abandon_call(call, now_ms);
+    }
     if (call->http != NULL)
         grpc_http_send_keepalive(call, now_ms);
     return true;

@@ -56,12 +56,13 @@ struct grpc_call {
     int32_t stream_id;
     /* Results of parsing the headers. */
     bool is_post : 1, is_get : 1, is_grpc : 1, has_te : 1;
-    bool bad_encoding : 1, bad_timeout : 1, flagged : 1;
+    bool bad_encoding : 1, bad_timeout : 1, flagged : 1, has_large_headers : 1;
     /* Progress of the request. */
     bool headers_done : 1, request_done : 1, has_message : 1;
     /* Progress of the response. */
     bool is_responding : 1, deferred : 1, finished : 1;
     bool reset_after : 1;    /* Reset the stream after the status, so that the client stops sending. */
+    bool is_abandoned : 1;   /* The call has stalled, and its stream is being closed. */
     bool needs_on_close : 1; /* The application has seen the call and must get on_close. */
     bool wants_writable : 1, in_writable : 1;
     int64_t begun_ms;
@@ -114,7 +115,10 @@ void grpc_call_clear(struct grpc_call *call);
 
 /* Returns the time of the call's next timeout, or INT64_MAX. */
 int64_t grpc_call_due_ms(const struct grpc_call *call);
-/* Handles the timeouts that have expired. Returns false if it closed the connection. */
-bool grpc_call_handle_timeouts(struct grpc_call *call, int64_t now_ms);
+/* Returns true if the client has not completed the request, or not read the response, in time. */
+bool grpc_call_is_stalled(const struct grpc_call *call, int64_t now_ms);
+/* Handles the timeouts that have expired. A stalled call fails alone if its connection has calls that are not stalled
+ * (`has_bystanders`), and otherwise closes the connection. Returns false if it closed the connection. */
+bool grpc_call_handle_timeouts(struct grpc_call *call, int64_t now_ms, bool has_bystanders);
 
 #endif

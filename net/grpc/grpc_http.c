@@ -78,15 +78,20 @@ void grpc_http_free(struct grpc_call *call)
     call->http = NULL;
 }
 
-bool grpc_http_begin(struct grpc_call *call)
+void grpc_http_prepare(struct grpc_call *call)
 {
     struct grpc_http *http = get_or_create_http(call);
-    struct lapse_error error = {.code = LAPSE_OK};
-    int64_t timeout_ms = INT64_MAX;
     http->request.method = call->method;
     http->request.is_post = call->is_post;
     http->request.is_get = call->is_get;
     call->outbox.bare = true;
+}
+
+bool grpc_http_begin(struct grpc_call *call)
+{
+    struct grpc_http *http = call->http;
+    struct lapse_error error = {.code = LAPSE_OK};
+    int64_t timeout_ms = INT64_MAX;
     lapse_result result = transcoder_of(call)->begin(&http->request, &timeout_ms, &error);
     if (!lapse_is_ok(result)) {
         grpc_call_finish(call, result.code, error.message);

@@ -25,7 +25,9 @@ void grpc_http_on_header(struct grpc_call *call, struct slice name, struct slice
 /* Frees the recorded HTTP state, because the call is gRPC or has ended. */
 void grpc_http_free(struct grpc_call *call);
 
-/* Begins a plain HTTP call once its headers are complete. Returns false if the call was rejected. */
+/* Makes the call a plain HTTP call once its headers are complete. The call can then be finished or begun. */
+void grpc_http_prepare(struct grpc_call *call);
+/* Begins a prepared call. Returns false if the call was rejected. */
 bool grpc_http_begin(struct grpc_call *call);
 void grpc_http_on_data(struct grpc_call *call, struct slice bytes);
 /* Converts the complete request body to a message in the inbox. Returns false if the call was rejected. */

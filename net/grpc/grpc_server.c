@@ -34,7 +34,8 @@ static struct grpc_call *call_of(nghttp2_session *session, int32_t stream_id)
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct grpc_connection *connection = user_data;
-    if (frame->headers.cat != NGHTTP2_HCAT_REQUEST)
+    /* nghttp2 accepts streams until it has sent the GOAWAY frame, which reports them to the client as not processed. */
+    if (frame->headers.cat != NGHTTP2_HCAT_REQUEST || connection->shutdown_at_ms != INT64_MAX)
         return 0;
     struct grpc_call *call = grpc_call_new(connection, frame->hd.stream_id);
     h2_timer_at(&connection->h2, grpc_call_due_ms(call));
@@ -48,10 +49,13 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     (void)flags;
     int result = h2_count_header(&connection->h2, name_len, value_len);
     struct grpc_call *call = call_of(session, frame->hd.stream_id);
+    if (result != 0 || call == NULL)
+        return result;
+    call->has_large_headers = h2_has_too_many_header_bytes(&connection->h2);
     /* Ignore request trailers, which gRPC does not use. */
-    if (result == 0 && call != NULL && frame->headers.cat == NGHTTP2_HCAT_REQUEST)
+    if (frame->headers.cat == NGHTTP2_HCAT_REQUEST)
         grpc_call_on_header(call, slice_of(name, name_len), slice_of(value, value_len));
-    return result;
+    return 0;
 }
 
 static void deliver_echo(nghttp2_session *session, const nghttp2_ping *ping)
@@ -75,7 +79,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
     struct grpc_call *call = call_of(session, frame->hd.stream_id);
     if (call == NULL)
         return 0;
-    if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST)
+    if (frame->hd.type == NGHTTP2_HEADERS)
         grpc_call_on_headers_done(call);
     if (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)
         grpc_call_on_half_close(call);
@@ -194,10 +198,12 @@ static int64_t on_timer(struct h2 *h2, int64_t now_ms)
     if (h2->state != H2_OPEN)
         return INT64_MAX;
     int64_t due_ms = handle_connection_timeouts(connection, now_ms);
-    struct grpc_call *next = NULL;
+    struct grpc_call *next = NULL, *sound = LIST_FIRST(&connection->calls);
+    while (sound != NULL && grpc_call_is_stalled(sound, now_ms))
+        sound = LIST_NEXT(sound, link);
     for (struct grpc_call *call = LIST_FIRST(&connection->calls); call != NULL && h2->state == H2_OPEN; call = next) {
         next = LIST_NEXT(call, link); /* It stays valid, because calls are never freed inside the timer callback. */
-        if (grpc_call_handle_timeouts(call, now_ms))
+        if (grpc_call_handle_timeouts(call, now_ms, sound != NULL))
             due_ms = min_i64(due_ms, grpc_call_due_ms(call));
     }
     return h2->state == H2_OPEN ? due_ms : INT64_MAX;

@@ -42,9 +42,11 @@ struct grpc_method {
 };
 
 struct grpc_server_limits {
-    uint32_t streams_max;      /* Maximum number of concurrent calls. 0 selects LIMIT_STREAMS_PER_CONNECTION. */
-    uint32_t message_in_max;   /* Maximum size of a request message. 0 selects LIMIT_MESSAGE_IN. */
-    uint32_t header_bytes_max; /* Maximum size of a request's headers. 0 selects LIMIT_HEADER_BYTES. */
+    uint32_t streams_max;    /* Maximum number of concurrent calls. 0 selects LIMIT_STREAMS_PER_CONNECTION. */
+    uint32_t message_in_max; /* Maximum size of a request message. 0 selects LIMIT_MESSAGE_IN. */
+    /* Maximum size of a request's headers. 0 selects LIMIT_HEADER_BYTES. A name or value above 16 KiB is replaced
+     * (net/http2/h2_header_filter.h), so a larger limit suits only methods that ignore their metadata. */
+    uint32_t header_bytes_max;
     /* Maximum rate of control frames and empty frames. 0 selects LIMIT_CONTROL_FRAMES_PER_SECOND. */
     uint32_t frames_per_second;
     /* Maximum rate of stream resets, sent or received. 0 selects LIMIT_RESETS_PER_SECOND. */

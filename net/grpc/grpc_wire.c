@@ -77,11 +77,12 @@ size_t grpc_message_encode(const char *message, char *out, size_t size)
     CHECK(size > 0);
     while (*at != '\0') {
         size_t len = character_len(at);
-        size_t need = is_plain(*at) ? 1 : 3 * len;
-        if (n + need >= size)
+        /* RFC 9113 forbids a field value that starts or ends with a space. */
+        const bool is_encoded = !is_plain(*at) || (*at == ' ' && (n == 0 || at[1] == '\0'));
+        if (n + (is_encoded ? 3 * len : 1) >= size)
             break;
         for (size_t i = 0; i < len; i++) {
-            if (is_plain(at[i])) {
+            if (!is_encoded) {
                 out[n++] = (char)at[i];
                 continue;
             }
@@ -91,6 +92,8 @@ size_t grpc_message_encode(const char *message, char *out, size_t size)
         }
         at += len;
     }
+    while (n > 0 && out[n - 1] == ' ') /* The message was truncated after a space. */
+        n--;
     out[n] = '\0';
     return n;
 }

@@ -17,7 +17,7 @@
 /* Number of bytes that a connection may queue for sending before it accepts no new calls. Without this limit, a client
  * that requests list pages and never reads them would occupy 512 MiB. */
 #define LIMIT_CONNECTION_QUEUE (16u * 1024 * 1024)
-/* Time after which the connection is closed if the client reads nothing of a finished response. */
+/* Time after which a call fails if the client reads nothing of its finished response. */
 #define LIMIT_RESPONSE_STALL_MS 30000u
 /* Idle time after which the server sends a keepalive on a stream of the JSON API. HTTP proxies close a stream that is
  * idle for a minute. */

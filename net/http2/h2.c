@@ -1,7 +1,8 @@
 /* This file bounds the work that a hostile peer can cause at the HTTP/2 layer. Frames that carry no message (PING,
  * SETTINGS, PRIORITY, WINDOW_UPDATE, empty DATA, unknown types) are charged to one budget, and stream resets to
- * another. Header bytes are counted as they are decompressed. nghttp2 itself bounds CONTINUATION frames, unread
- * acknowledgements and streams.
+ * another. Header bytes are counted as they arrive and as they are decompressed. A header block that is merely large
+ * fails only its own call, because a proxy sends the calls of many users over one connection. nghttp2 itself bounds
+ * unread acknowledgements and streams.
  *
  * Sending DATA refills the frame budget, because a reader's WINDOW_UPDATE frames and bandwidth-probing PINGs grow with
  * the amount that it receives. So does completing a response, because ordinary clients send a few such frames with each
@@ -35,6 +36,14 @@ _Static_assert(H2_OUTPUT_HIGH >= LIMIT_STREAM_LOW_WATER, "output must resume wit
 #define H2_DEFLATE_TABLE 1024u
 /* Per-field overhead as defined by HPACK (RFC 7541, section 4.1). */
 #define H2_HEADER_OVERHEAD 32
+/* A header block is a compression bomb if its names and values exceed its encoding by this factor, plus the
+ * allowance. */
+#define H2_BOMB_FACTOR 8u
+#define H2_BOMB_ALLOWANCE (64u * 1024)
+/* An encoded header block above this size is a flood, unless `header_bytes_max` is even larger. */
+#define H2_BLOCK_BYTES_MAX (1024u * 1024)
+/* Number of frames in one header block that may be less than half full. */
+#define H2_SHORT_FRAMES_MAX 9u
 /* Number of frames that the peer may send in response to one DATA frame: a WINDOW_UPDATE each for the stream and the
  * connection. */
 #define H2_FRAMES_EARNED 2
@@ -87,10 +96,33 @@ int h2_refuse(struct h2 *h2, enum h2_refusal refusal, const char *what)
 
 /* --- Budgets ------------------------------------------------------------------------------------------------------ */
 
+bool h2_has_too_many_header_bytes(const struct h2 *h2)
+{
+    return h2->block.string_bytes + (uint64_t)h2->block.fields * H2_HEADER_OVERHEAD + h2->filter.omitted_bytes >
+           h2->header_bytes_max;
+}
+
 int h2_count_header(struct h2 *h2, size_t name_len, size_t value_len)
 {
-    h2->header_bytes += (uint32_t)(name_len + value_len + H2_HEADER_OVERHEAD);
-    return h2->header_bytes <= h2->header_bytes_max ? 0 : h2_refuse(h2, H2_REFUSED_HEADERS, "too many header bytes");
+    h2->block.string_bytes += (uint32_t)(name_len + value_len);
+    h2->block.fields++;
+    const bool is_bomb = h2->block.string_bytes > H2_BOMB_ALLOWANCE + H2_BOMB_FACTOR * h2->block.encoded_bytes;
+    if (h2->server ? is_bomb : h2_has_too_many_header_bytes(h2))
+        return h2_refuse(h2, H2_REFUSED_HEADERS, "too many header bytes");
+    return 0;
+}
+
+/* Counts a HEADERS or CONTINUATION frame. Returns 0, or the error of h2_refuse. */
+static int count_header_frame(struct h2 *h2, uint8_t type, size_t length)
+{
+    if (type == NGHTTP2_HEADERS)
+        memset(&h2->block, 0, sizeof h2->block);
+    h2->block.encoded_bytes += (uint32_t)length;
+    h2->block.short_frames += length < H2_FRAME_BYTES / 2;
+    if (h2->block.short_frames > H2_SHORT_FRAMES_MAX ||
+        h2->block.encoded_bytes > max_u64(H2_BLOCK_BYTES_MAX, h2->header_bytes_max))
+        return h2_refuse(h2, H2_REFUSED_HEADERS, "too many frames in one header block");
+    return 0;
 }
 
 int h2_count_frame(struct h2 *h2)
@@ -112,11 +144,8 @@ static int count_reset(struct h2 *h2)
  * pad. */
 static bool carries_payload(uint8_t type, uint8_t flags, size_t length)
 {
-    if (type == NGHTTP2_DATA && (flags & NGHTTP2_FLAG_PADDED) != 0)
-        return false;
-    if (type == NGHTTP2_DATA)
-        return length > 0 || (flags & NGHTTP2_FLAG_END_STREAM) != 0;
-    return type == NGHTTP2_HEADERS || type == NGHTTP2_CONTINUATION;
+    return type == NGHTTP2_DATA && (flags & NGHTTP2_FLAG_PADDED) == 0 &&
+           (length > 0 || (flags & NGHTTP2_FLAG_END_STREAM) != 0);
 }
 
 static bool takes_turns(const struct h2 *h2)
@@ -124,38 +153,18 @@ static bool takes_turns(const struct h2 *h2)
     return h2->server && !h2->is_urgent && h2->stream->turns != NULL;
 }
 
-/* Removes the next piece of the current frame from `bytes`, and charges a new frame to the budget. The frame
- * headers are parsed here because nghttp2 silently skips some frames (unknown types, DATA on closed streams) that still
- * cost work. Returns false if the budget is exhausted. */
-static bool scan_frame(struct h2 *h2, struct slice *bytes)
+/* Charges a new frame to its budget. Returns 0, or the error of h2_refuse. */
+static int charge_frame(struct h2 *h2, uint8_t type, uint8_t flags, size_t length)
 {
-    const uint8_t *header = h2->frame_header;
-    if (h2->skip == 0) {
-        const size_t n = min_u64(bytes->len, H2_FRAME_HEADER_SIZE - h2->frame_header_len);
-        memcpy(h2->frame_header + h2->frame_header_len, bytes->data, n);
-        *bytes = slice_of(bytes->data + n, bytes->len - n);
-        h2->frame_header_len += (uint8_t)n;
-        if (h2->frame_header_len < H2_FRAME_HEADER_SIZE)
-            return true;
-        h2->frame_header_len = 0;
-        h2->skip = (size_t)header[0] << 16 | (size_t)header[1] << 8 | header[2];
-        h2->last_frame_ms = h2_now(h2);
-        /* on_begin_frame charges RST_STREAM, because its budget depends on the state of the stream. */
-        if (header[3] != NGHTTP2_RST_STREAM && !carries_payload(header[3], header[4], h2->skip) &&
-            h2_count_frame(h2) != 0)
-            return false;
-    }
-    const size_t n = min_u64(min_u64(bytes->len, h2->skip), takes_turns(h2) ? H2_INPUT_PIECE : SIZE_MAX);
-    *bytes = slice_of(bytes->data + n, bytes->len - n);
-    h2->skip -= n;
-    return true;
+    if (type == NGHTTP2_HEADERS || type == NGHTTP2_CONTINUATION)
+        return count_header_frame(h2, type, length);
+    /* on_begin_frame charges RST_STREAM, because its budget depends on the state of the stream. */
+    return type == NGHTTP2_RST_STREAM || carries_payload(type, flags, length) ? 0 : h2_count_frame(h2);
 }
 
 static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *hd, void *user_data)
 {
     struct h2 *h2 = user_data;
-    if (hd->type == NGHTTP2_HEADERS)
-        h2->header_bytes = 0;
     if (hd->type != NGHTTP2_RST_STREAM)
         return 0;
     /* The result is 1 if the response is complete, and -1 if the stream is closed. */
@@ -163,13 +172,15 @@ static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *hd, 
     return is_call_complete ? h2_count_frame(h2) : count_reset(h2);
 }
 
-/* Invalid fields count against the header limit before nghttp2 resets their stream. */
+/* Resets the stream of an invalid field. Some releases of nghttp2, such as 1.68, would close the connection. */
 static int on_invalid_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name, size_t name_len,
                              const uint8_t *value, size_t value_len, uint8_t flags, void *user_data)
 {
-    (void)session, (void)frame, (void)name, (void)value, (void)flags;
-    int result = h2_count_header(user_data, name_len, value_len);
-    return result == 0 ? NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE : result;
+    (void)name, (void)value, (void)flags;
+    const int result = h2_count_header(user_data, name_len, value_len);
+    return result != 0
+               ? result
+               : nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id, NGHTTP2_PROTOCOL_ERROR);
 }
 
 static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
@@ -385,21 +396,64 @@ static void on_stream_open(struct stream *stream, const struct stream_peer *peer
     h2->role->on_open(h2);
 }
 
+static void refuse_invalid_input(struct h2 *h2, int error)
+{
+    if (h2->state != H2_OPEN)
+        return;
+    count_refusal(h2, H2_REFUSED_PROTOCOL);
+    h2_end(h2, NGHTTP2_PROTOCOL_ERROR, LAPSE_UNAVAILABLE, "closed because the peer sent invalid HTTP/2: %s",
+           nghttp2_strerror(error));
+}
+
+static void pass_to_session(void *arg, struct slice bytes)
+{
+    struct h2 *h2 = arg;
+    if (h2->state != H2_OPEN || bytes.len == 0)
+        return;
+    const ssize_t taken = nghttp2_session_mem_recv(h2->session, bytes.data, bytes.len);
+    h2_wake(h2);
+    if (taken == NGHTTP2_ERR_FLOODED)
+        (void)h2_refuse(h2, H2_REFUSED_FLOOD, "frames without reading the responses");
+    else if (taken < 0)
+        refuse_invalid_input(h2, (int)taken);
+}
+
+/* Removes the next part of a frame header from `bytes`. Returns true if the header is complete and its frame is within
+ * the budget. The headers are parsed here because nghttp2 silently skips some frames (unknown types, DATA on closed
+ * streams) that still cost work. */
+static bool receive_frame_header(struct h2 *h2, struct slice *bytes)
+{
+    const uint8_t *header = h2->frame_header;
+    const size_t n = min_u64(bytes->len, H2_FRAME_HEADER_SIZE - h2->frame_header_len);
+    memcpy(h2->frame_header + h2->frame_header_len, bytes->data, n);
+    *bytes = slice_skip(*bytes, n);
+    h2->frame_header_len += (uint8_t)n;
+    if (h2->frame_header_len < H2_FRAME_HEADER_SIZE)
+        return false;
+    h2->frame_header_len = 0;
+    h2->skip = (size_t)header[0] << 16 | (size_t)header[1] << 8 | header[2];
+    h2->last_frame_ms = h2_now(h2);
+    if (charge_frame(h2, header[3], header[4], h2->skip) != 0)
+        return false;
+    h2->is_filtered = h2->server && h2_header_filter_begin_frame(&h2->filter, header);
+    if (!h2->is_filtered)
+        pass_to_session(h2, slice_of(header, H2_FRAME_HEADER_SIZE));
+    return true;
+}
+
 /* Passes the next piece of the current frame to nghttp2, and removes it from `bytes`. */
 static void receive_frame(struct h2 *h2, struct slice *bytes)
 {
-    const uint8_t *start = bytes->data;
-    if (!scan_frame(h2, bytes))
+    if (h2->skip == 0 && !receive_frame_header(h2, bytes))
         return;
-    const ssize_t taken = nghttp2_session_mem_recv(h2->session, start, (size_t)(bytes->data - start));
-    h2_wake(h2);
-    if (taken == NGHTTP2_ERR_FLOODED) {
-        (void)h2_refuse(h2, H2_REFUSED_FLOOD, "frames without reading the responses");
-    } else if (taken < 0 && h2->state == H2_OPEN) {
-        count_refusal(h2, H2_REFUSED_PROTOCOL);
-        h2_end(h2, NGHTTP2_PROTOCOL_ERROR, LAPSE_UNAVAILABLE, "closed because the peer sent invalid HTTP/2: %s",
-               nghttp2_strerror((int)taken));
-    }
+    const size_t n = min_u64(min_u64(bytes->len, h2->skip), takes_turns(h2) ? H2_INPUT_PIECE : SIZE_MAX);
+    const struct slice piece = slice_of(bytes->data, n);
+    *bytes = slice_skip(*bytes, n);
+    h2->skip -= n;
+    if (!h2->is_filtered)
+        pass_to_session(h2, piece);
+    else if (!h2_header_filter_feed(&h2->filter, piece))
+        refuse_invalid_input(h2, NGHTTP2_ERR_HEADER_COMP);
 }
 
 /* Queues the rest of the input for a later turn if the current turn has no time left. Returns whether it did. */
@@ -486,8 +540,6 @@ static void on_stream_close(struct stream *stream, const struct lapse_error *cau
  *   | session, tables | frame buffer                                    |
  *   '---- resident ------'
  */
-/* HTTP/2's smallest maximum frame size. Of the session's initial allocations, only the frame buffer is larger. */
-#define FRAME_BYTES 16384
 #define SMALL_BYTES 3904u
 
 static bool is_mapped(const struct h2 *h2, const void *block)
@@ -498,7 +550,8 @@ static bool is_mapped(const struct h2 *h2, const void *block)
 /* Allocates zeroed memory from the mapping. Returns NULL if it does not fit or the session has already been created. */
 static void *allocate_mapped(struct h2 *h2, size_t size)
 {
-    size_t end = size > FRAME_BYTES ? MAPPING_BYTES : SMALL_BYTES, begin = h2->mapping_used;
+    /* Of the session's initial allocations, only the frame buffer is larger than a frame. */
+    size_t end = size > H2_FRAME_BYTES ? MAPPING_BYTES : SMALL_BYTES, begin = h2->mapping_used;
     if (h2->session != NULL || h2->mapping == NULL || begin >= end || size > end - begin)
         return NULL;
     h2->mapping_used += (uint32_t)(size + 15) & ~15u;
@@ -568,6 +621,12 @@ static nghttp2_session *create_session(struct h2 *h2, const struct h2_config *co
     nghttp2_option_set_no_closed_streams(option, 1);
     /* on_begin_frame replaces nghttp2's limit on stream resets, which also counts the resets of closed streams. */
     nghttp2_option_set_stream_reset_rate_limit(option, UINT32_MAX, UINT32_MAX);
+    /* count_header_frame replaces the limit on CONTINUATION frames, of which the filter creates more. */
+    nghttp2_option_set_max_continuations(option, SIZE_MAX);
+#if NGHTTP2_VERSION_NUM >= 0x014300
+    /* The budgets replace this limit, which a proxy reaches if its clients cancel many requests. */
+    nghttp2_option_set_glitch_rate_limit(option, UINT32_MAX, UINT32_MAX);
+#endif
     nghttp2_session *session = NULL;
     CHECK(nghttp2_session_callbacks_new(&callbacks) == 0);
     nghttp2_session_callbacks_set_on_begin_frame_callback(callbacks, on_begin_frame);
@@ -606,6 +665,7 @@ void h2_init(struct h2 *h2, uv_loop_t *loop, struct stream *stream, const struct
         .server = config->server,
         .skip = config->server ? NGHTTP2_CLIENT_MAGIC_LEN : 0,
         .header_bytes_max = config->header_bytes_max,
+        .filter = {.forward = pass_to_session, .arg = h2},
         .pause_timeout_ms = config->pause_timeout_ms,
         .running_ms = clock_boot_ms(),
         .last_input_ms = -1,

@@ -20,9 +20,8 @@
 
 #include "base/turns.h"
 #include "net/http2/h2_budget.h"
+#include "net/http2/h2_header_filter.h"
 #include "net/stream.h"
-
-#define H2_FRAME_HEADER_SIZE 9
 
 struct h2;
 struct h2_output;
@@ -75,7 +74,12 @@ struct h2 {
     bool goaway_due; /* The connection is ending, but GOAWAY has not been submitted yet. */
     uint8_t handles; /* Number of open libuv handles. */
     uint32_t goaway_error;
-    uint32_t header_bytes, header_bytes_max; /* Size and limit of the header block being received. */
+    uint32_t header_bytes_max;
+    struct {
+        uint32_t encoded_bytes, string_bytes, fields, short_frames;
+    } block; /* The header block that is being received. */
+    struct h2_header_filter filter;
+    bool is_filtered; /* The current frame goes through `filter`. */
     /* Number of bytes before the next frame header, and the part of that header that has arrived. */
     size_t skip;
     uint8_t frame_header[H2_FRAME_HEADER_SIZE];
@@ -121,8 +125,10 @@ void h2_end(struct h2 *h2, uint32_t h2_error, enum lapse_code code, const char *
  * completes the message "closed because the peer sent ...". Returns the error that an nghttp2 callback must return. */
 int h2_refuse(struct h2 *h2, enum h2_refusal refusal, const char *what);
 /* Counts a header field; on_header callbacks must call this first. Returns 0, or the error that the callback must
- * return. */
+ * return. A server's connection is closed only for a compression bomb, and a client's above `header_bytes_max`. */
 int h2_count_header(struct h2 *h2, size_t name_len, size_t value_len);
+/* Returns true if the fields that the current header block has had so far exceed `header_bytes_max`. */
+bool h2_has_too_many_header_bytes(const struct h2 *h2);
 /* Charges a frame that carries no message to the connection's frame rate limit. Returns 0, or the error that the
  * nghttp2 callback must return. */
 int h2_count_frame(struct h2 *h2);

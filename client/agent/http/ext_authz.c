@@ -178,6 +178,7 @@ static const struct grpc_server_handler handler = {.on_close = on_connection_clo
  * rate limit would therefore let any client close the connection, and deny the other users. */
 static const struct grpc_server_limits limits = {.streams_max = 1024,
                                                  .message_in_max = LIMIT_AGENT_CHECK_BYTES,
+                                                 .header_bytes_max = LIMIT_AGENT_METADATA_BYTES,
                                                  .frames_per_second = UNLIMITED_RATE,
                                                  .resets_per_second = UNLIMITED_RATE};
 

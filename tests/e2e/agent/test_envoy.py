@@ -1,6 +1,7 @@
 """Tests the guide's section on Envoy, the ways to identify a user, and the gRPC listener. Requires envoy in PATH."""
 
 import contextlib
+import json
 import ssl
 import time
 
@@ -161,6 +162,23 @@ def test_a_large_grpc_check_is_decided_or_denied_with_a_reason(stack):
         for size, reason in (200_000, "OTHER_ACTION"), (300_000, "256 KiB"), (3_000_000, "256 KiB"):
             status, _, body = fetch(site.proxy.port, "/start", CREDENTIALS, "POST", "a" * size)
             assert status == 403 and reason in body
+
+
+def test_G11_a_large_trace_header_does_not_affect_other_users(stack):
+    """Envoy copies the header into the metadata of the check."""
+    tracer = {
+        "@type": "type.googleapis.com/envoy.config.trace.v3.OpenTelemetryConfig",
+        "service_name": "web",
+        "http_service": {"http_uri": {"uri": "http://127.0.0.1/v1/traces", "cluster": "lapse", "timeout": "1s"}},
+    }
+    tracing = json.dumps({"provider": {"name": "envoy.tracers.opentelemetry", "typed_config": tracer}})
+    settings = ("\n" + " " * 16).join(["stat_prefix: web", "max_request_headers_kb: 1024", f"tracing: {tracing}"])
+    site = Site(stack, EnvoyGrpc.variant(changes={Envoy.file: {"stat_prefix: web": settings}}))
+    site.proxy.grant("/start")
+    with site.bystander():
+        for size, status in (17_000, 200), (100_000, 200), (900_000, 403):
+            trace = {"traceparent": f"00-{'1' * 32}-{'2' * 16}-00", "tracestate": "a=" + "^" * size}
+            assert fetch(site.proxy.port, "/start", CREDENTIALS | trace)[0] == status
 
 
 def test_envoy_uses_the_agent_only_while_its_grpc_health_check_passes(stack):

@@ -1,5 +1,6 @@
 /* Tests gRPC with a client and a server connected in memory: well-formed calls, deadlines, and termination by either
  * side. test_grpc_hostile.c covers hostile peers. */
+#include <nghttp2/nghttp2.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -727,12 +728,13 @@ Test(grpc_wire, timeouts_survive_being_written)
 
 Test(grpc_wire, messages_survive_percent_encoding)
 {
-    static const char *const strings[] = {"", "plain", "100%", "%41", "line\nbreak", "ü – 日本 🙂"};
+    static const char *const strings[] = {"", "plain", "100%", "%41", " ", " a  ", "line\nbreak", "ü – 日本 🙂"};
     for (size_t i = 0; i < ARRAY_LEN(strings); i++) {
         char encoded[256], decoded[256];
         size_t len = grpc_message_encode(strings[i], encoded, sizeof encoded);
         for (size_t j = 0; j < len; j++)
             expect(encoded[j] >= 0x20 && encoded[j] <= 0x7E);
+        expect(nghttp2_check_header_value_rfc9113((const uint8_t *)encoded, len), "'%s'", encoded);
         grpc_message_decode(slice_of(encoded, len), decoded, sizeof decoded);
         expect_str_eq(decoded, strings[i]);
     }
@@ -741,7 +743,8 @@ Test(grpc_wire, messages_survive_percent_encoding)
 Test(grpc_wire, a_message_is_truncated_at_a_character_boundary)
 {
     char encoded[10], decoded[4];
-    expect_eq(grpc_message_encode("aüü", encoded, sizeof encoded), 7); /* a%C3%BC */
+    expect_eq(grpc_message_encode("aüü", encoded, sizeof encoded), 7);               /* a%C3%BC */
+    expect_eq(grpc_message_encode("ask the  operator", encoded, sizeof encoded), 7); /* No space ends the value. */
     grpc_message_decode(slice_str("a%C3%BC%C3%BC"), decoded, sizeof decoded);
     expect_str_eq(decoded, "aü");
     grpc_message_decode(slice_str("%FF%zz%"), encoded, sizeof encoded);

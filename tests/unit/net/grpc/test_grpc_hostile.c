@@ -3,6 +3,8 @@
  * client against invalid responses. */
 #include <stdatomic.h>
 
+#include "base/limits.h"
+#include "base/minmax.h"
 #include "base/turns.h"
 #include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_server.h"
@@ -396,11 +398,25 @@ Test(grpc_hostile, rapid_resets_are_stopped)
     flood(FLOOD, send_rapid_reset);
 }
 
-/* Sends a field that HTTP/2 forbids, so that the server, not the client, resets the stream. */
+/* Sends a value that HTTP/2 forbids, so that the server, not the client, resets the stream. */
 static void send_what_must_be_reset(unsigned i)
 {
-    const char *const fields[] = {REQUEST_FIELDS(ECHO_CHAT), "connection", "close", NULL};
+    const char *const fields[] = {REQUEST_FIELDS(ECHO_CHAT), "x-value", "a\rb", NULL};
     raw_headers(&raw, END_HEADERS, 1 + 2 * i, fields);
+}
+
+Test(grpc_hostile, a_call_with_an_invalid_header_fails_alone)
+{
+    const char *const fields[] = {REQUEST_FIELDS(ECHO_UNARY), "x-value", "a\rb",     "content-type",
+                                  "application/grpc",         "te",      "trailers", NULL};
+    begin_server(NULL);
+    send_preface();
+    raw_headers(&raw, END_HEADERS, 1, fields);
+    raw_message(&raw, END_STREAM, 1, 0, 1, "x");
+    expect_alive(3);
+    expect_eq(raw.reset, NGHTTP2_PROTOCOL_ERROR);
+    expect_eq(raw.ends, 1);
+    end_server();
 }
 
 Test(grpc_hostile, making_the_server_reset_streams_is_stopped)
@@ -537,6 +553,94 @@ Test(grpc_hostile, trailers_of_a_request_are_bounded_too)
     while (len + 64 < sizeof block)
         len += raw_field(block + len, "x", "y");
     raw_frame(&raw, F_HEADERS, END_HEADERS | END_STREAM, 1, block, len);
+    expect_message_refused("exceed the limit of 16384 bytes", 3);
+}
+
+#define FRAME_BYTES 16384
+enum { PADDED = 8, PRIORITY = 32 };
+
+static unsigned draw_number(unsigned bound)
+{
+    static unsigned state = 1;
+    return (unsigned)rand_r(&state) % bound;
+}
+
+/* Sends a header block in frames of random sizes, and each frame in two parts. */
+static void send_block(uint32_t stream_id, struct slice block)
+{
+    for (bool is_first = true; block.len > 0 && !raw.closed; is_first = false) {
+        uint8_t frame[9 + FRAME_BYTES] = {
+            [3] = is_first ? F_HEADERS : F_CONTINUATION, [7] = (uint8_t)(stream_id >> 8), (uint8_t)stream_id};
+        frame[4] = is_first ? (uint8_t)(draw_number(2) * PADDED | draw_number(2) * PRIORITY) : 0;
+        const size_t padding = frame[9] = frame[4] & PADDED ? (uint8_t)draw_number(256) : 0;
+        const size_t prefix = (frame[4] & PADDED ? 1 : 0) + (frame[4] & PRIORITY ? 5 : 0);
+        const size_t n = min_u64(block.len, is_first ? draw_number(100) : FRAME_BYTES - draw_number(1000));
+        const size_t len = prefix + n + padding, split = draw_number((unsigned)(9 + len));
+        memcpy(frame + 9 + prefix, block.data, n);
+        block = slice_skip(block, n);
+        frame[1] = (uint8_t)(len >> 8), frame[2] = (uint8_t)len, frame[4] |= block.len == 0 ? END_HEADERS : 0;
+        raw_send(&raw, frame, split);
+        wait_until_read();
+        raw_send(&raw, frame + split, 9 + len - split);
+    }
+}
+
+/* Sends calls with random metadata through one HPACK table, while another call stays open. */
+static void send_random_metadata(uint32_t header_bytes_max)
+{
+    static const size_t lengths[] = {0, 126, 127, 128, 255, 3000, 17000, 70000, 200000};
+    static uint8_t letters[200000], block[1 << 20];
+    nghttp2_hd_deflater *deflater;
+    CHECK(nghttp2_hd_deflate_new(&deflater, NGHTTP2_DEFAULT_HEADER_TABLE_SIZE) == 0);
+    begin_server(&(struct grpc_server_limits){.header_bytes_max = header_bytes_max});
+    send_preface();
+    raw_headers(&raw, END_HEADERS, 1, chat_fields);
+    raw_message(&raw, 0, 1, 0, 1, "x");
+    memset(letters, 'a', sizeof letters / 2);                      /* Huffman coding shortens this letter. */
+    memset(letters + sizeof letters / 2, '^', sizeof letters / 2); /* This one is sent as it is. */
+    for (uint32_t id = 3; id < 200; id += 2) {
+        nghttp2_nv fields[8];
+        size_t n = 0, bytes = 0;
+        for (const char *const *at = unary_fields; *at != NULL; at += 2) {
+            if (n == 4 || n == 6) {
+                const size_t name_len = draw_number(8) == 0 ? 70000 : 1 + draw_number(3),
+                             len = lengths[draw_number(ARRAY_LEN(lengths))];
+                fields[n++] = (nghttp2_nv){letters, letters + draw_number(2) * (sizeof letters - len), name_len, len};
+                bytes += name_len + len;
+            }
+            fields[n++] = (nghttp2_nv){(uint8_t *)at[0], (uint8_t *)at[1], strlen(at[0]), strlen(at[1])};
+        }
+        const ssize_t len = nghttp2_hd_deflate_hd(deflater, block, sizeof block, fields, n);
+        const unsigned ends = raw.ends;
+        CHECK(len > 0);
+        raw.headers[0] = '\0';
+        send_block(id, slice_of(block, (size_t)len));
+        raw_message(&raw, END_STREAM, id, 0, 1, "x");
+        run_until_answered(ends + 1);
+        expect(has_response_header(bytes > header_bytes_max ? "grpc-status: 8\n" : "grpc-status: 0\n"),
+               "%zu bytes: %s %s", bytes, raw.headers, why.message);
+    }
+    expect_eq(atomic_load(&echo_calls_open), 1);
+    nghttp2_hd_deflate_del(deflater);
+    end_server();
+}
+
+Test(grpc_hostile, G11_a_call_with_too_much_metadata_fails_alone)
+{
+    send_random_metadata(LIMIT_HEADER_BYTES);
+}
+
+Test(grpc_hostile, G11_a_server_can_accept_metadata_that_nghttp2_cannot_decode)
+{
+    send_random_metadata(1 << 20);
+}
+
+Test(grpc_hostile, a_header_block_of_many_megabytes_is_stopped)
+{
+    static uint8_t block[2 << 20] = {0, 1, 'x', 0x7F, 0xFF, 0xFF, 0xFF, 0x7F}; /* The value has 256 MiB. */
+    begin_server(NULL);
+    send_preface();
+    send_block(1, slice_of(block, sizeof block));
     expect_calm_down();
     end_server();
 }
@@ -605,6 +709,53 @@ Test(grpc_hostile, a_rejected_request_must_still_complete)
     send_preface();
     raw_headers(&raw, END_HEADERS, 1, fields);
     expect_calm_down();
+    end_server();
+}
+
+Test(grpc_hostile, G11_a_stalled_call_fails_alone_beside_a_sound_one)
+{
+    begin_server(&(struct grpc_server_limits){.request_timeout_ms = 30});
+    raw_send(&raw, RAW_PREFACE, strlen(RAW_PREFACE));
+    raw_frame(&raw, F_SETTINGS, 0, 0, "\0\4\0\0\0\12", 6); /* The window of each stream is 10 bytes. */
+    raw_headers(&raw, END_HEADERS, 1, chat_fields);
+    raw_message(&raw, 0, 1, 0, 1, "x");
+    raw_headers(&raw, END_HEADERS, 3, unary_fields);
+    raw_message(&raw, 0, 3, 0, 10, "half");
+    raw_headers(&raw, END_HEADERS, 5, unary_fields);
+    raw_message(&raw, END_STREAM, 5, 0, 12, "never read .");
+    run_until_answered(2);
+    expect(has_response_header("grpc-status: 14\ngrpc-message: the request did not arrive") &&
+               has_response_header("grpc-status: 14\ngrpc-message: the client did not read"),
+           "%s", raw.headers);
+    /* A rejected request that stays incomplete can only be reset. */
+    const char *const unknown[] = {
+        REQUEST_FIELDS("/nothing"), "content-type", "application/grpc", "te", "trailers", NULL};
+    raw_headers(&raw, END_HEADERS, 7, unknown);
+    while (raw.reset != NGHTTP2_CANCEL && !raw.closed)
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    expect_alive(9);
+    expect_eq(grpc_connection_calls(connection), 1);
+    end_server();
+}
+
+Test(grpc_hostile, a_call_above_the_last_stream_of_a_goaway_is_not_executed)
+{
+    begin_server(NULL);
+    send_preface();
+    expect_alive(1);
+    const uint64_t before = grpc_server_counters.messages_in;
+    struct stream *stream = grpc_connection_stream(connection);
+    static const uint8_t data[] = {0, 0, 5, F_DATA, END_STREAM, 0, 0, 0, 3, 0, 0, 0, 0, 0};
+    uint8_t headers[256] = {[3] = F_HEADERS, END_HEADERS, [8] = 3};
+    for (const char *const *at = unary_fields; *at != NULL; at += 2)
+        headers[2] += (uint8_t)raw_field(headers + 9 + headers[2], at[0], at[1]);
+    grpc_connection_shutdown(connection, 1000);
+    /* The call arrives before the loop has sent the GOAWAY frame. */
+    stream->handler.on_data(stream, slice_of(headers, 9u + headers[2]));
+    stream->handler.on_data(stream, slice_of(data, sizeof data));
+    run_until_closed();
+    expect_eq(raw.goaway, NGHTTP2_NO_ERROR);
+    expect_eq(grpc_server_counters.messages_in, before);
     end_server();
 }
 

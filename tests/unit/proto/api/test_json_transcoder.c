@@ -156,6 +156,21 @@ Test(json_transcoder, a_call_gets_a_json_response)
     expect_null(strstr(raw.headers, "grpc-"));
 }
 
+Test(json_transcoder, a_call_with_large_headers_fails_alone)
+{
+    uint8_t block[16384];
+    size_t len = 0;
+    for (const char *const *at = get_fields; *at != NULL; at += 2)
+        len += raw_field(block + len, at[0], at[1]);
+    for (int i = 0; i < 1000; i++)
+        len += raw_field(block + len, "x-more", "1");
+    expect_answer(get_fields, "{\"grant_id\":\"03\"}", ":status: 200\n", "{}");
+    raw_frame(&raw, F_HEADERS, END_HEADERS | END_STREAM, 101, block, len);
+    run_until_ends(2);
+    expect_not_null(strstr(raw.headers, ":status: 429\ncontent-type: application/json\n"), "%s", raw.headers);
+    expect_eq(raw.goaway, -1);
+}
+
 Test(json_transcoder, grpc_is_served_on_the_same_listener)
 {
     const char *const fields[] = {

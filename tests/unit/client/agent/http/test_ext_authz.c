@@ -198,8 +198,11 @@ static void setup(void)
         ext_authz_start(&t.point, "127.0.0.1:0", &callers, &proxy, t.decider, t.pool, NULL, &t.ext_authz, &error)));
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", ext_authz_port(t.ext_authz));
     expect(lapse_is_ok(tcp_connect(&t.point.loop, address, NULL, (struct stream_handler){0}, NULL, &stream, &error)));
+    static char large_metadata[40000]; /* Envoy's tracers copy the client's headers into the metadata of a check. */
+    memset(large_metadata, 'x', sizeof large_metadata - 1);
     t.channel =
-        grpc_channel_new(&t.point.loop, stream, &(struct grpc_channel_options){.authority = "agent"}, &handler, NULL);
+        grpc_channel_new(&t.point.loop, stream,
+                         &(struct grpc_channel_options){.authority = "agent", .flag = large_metadata}, &handler, NULL);
     while (!t.open)
         (void)uv_run(&t.point.loop, UV_RUN_ONCE);
 }
