@@ -247,6 +247,11 @@ class SupportedRecordings(Recordings):
             [(grant["resource"], grant["state"]) for grant in cluster.query("list", "--subject", "user:requester1")],
             [("recorded/in-snapshot", "ACTIVE")],
         )
+        upgrade = cluster.lapse("ops", "cluster", "upgrade", "--dry-run", code=None)
+        if upgrade.returncode != 0:  # The backup has an earlier feature level.
+            self.assertIn("The placeholder before-restore represents", upgrade.stdout)
+            has_old_point = len(re.findall(r"^point ", upgrade.stdout, re.M)) > 1
+            self.assertEqual("--skip-point" in upgrade.stdout, has_old_point, upgrade.stdout)
 
 
 class AdjacentRecordings(SupportedRecordings):

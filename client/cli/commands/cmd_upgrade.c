@@ -1,8 +1,29 @@
 /* lapse cluster upgrade: raises the cluster's feature level. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "client/cli/command.h"
 #include "client/cli/output.h"
+#include "proto/command/epoch.h"
+
+static void print_next_steps(FILE *out, const struct lapse_upgrade *upgrade)
+{
+    size_t n_old_points = 0;
+    fputc('\n', out);
+    for (size_t i = 0; i < upgrade->n_points; i++) {
+        if (strcmp(upgrade->points[i].principal, RESTORE_PRINCIPAL) != 0)
+            n_old_points++;
+        else
+            output_escaped(out,
+                           "The placeholder %s represents the enforcement points from before the restore. It leaves "
+                           "about 90 seconds after the cluster was opened, so run this command again then.\n",
+                           upgrade->points[i].id);
+    }
+    if (upgrade->n_nodes > 0)
+        fputs("Upgrade and start the listed nodes. To remove a lost node, use `lapse cluster remove-node`.\n", out);
+    if (n_old_points > 0)
+        fputs("Upgrade and start the listed enforcement points. To skip a lost one, add --skip-point ID.\n", out);
+}
 
 static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
 {
@@ -27,8 +48,7 @@ static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
     }
     output_table_print(table, out, "");
     output_table_free(table);
-    fprintf(out, "\nUpgrade and start them. To remove a lost node, use `lapse cluster remove-node`.%s\n",
-            upgrade->n_points == 0 ? "" : " To skip a lost enforcement point, add --skip-point ID.");
+    print_next_steps(out, upgrade);
 }
 
 static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
