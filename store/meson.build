@@ -112,6 +112,7 @@ store_sources = [
     'cluster/cluster_time.c',
     'cluster/epochs.c',
     'cluster/feature_level.c',
+    'cluster/membership.c',
     'cluster/webhook_cursors.c',
     'operations/apply.c',
     'operations/apply_advance.c',

@@ -5,6 +5,9 @@
 #include "node/calls/call_path.h"
 #include "node/calls/steps.h"
 
+/* Maximum number of calls that wait while a restarted node replays its log up to a restore. Further calls fail. */
+#define REPLAY_WAITERS_MAX 256u
+
 struct call_path {
     const struct core_context *context;
     const struct node_health *health;
@@ -19,11 +22,15 @@ struct call_path {
         uint64_t applied_index; /* The applied log index when the run queue last checked for write activity. */
         /* Until this time, each principal's expensive reads are limited to a fixed share of the loop's time. */
         int64_t limited_until_us;
-    } run_queue; /* run_queue.c */
+    } run_queue;                                          /* run_queue.c */
+    struct core_call *replay_waiters[REPLAY_WAITERS_MAX]; /* dispatch.c */
+    uint32_t n_replay_waiters;
 };
 
 /* dispatch.c: runs on the core loop when a call's mail arrives. */
 void core_call_run(struct mail *mail);
+/* Dispatches the calls again that wait for the replay of a restore. It runs in each round of housekeeping. */
+void dispatch_replay_waiters(struct call_path *path);
 
 /* run_queue.c: queues an expensive read. The last two functions are parts of call_path_tick and its timer. */
 void run_queue_init(struct call_path *path);

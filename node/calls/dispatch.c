@@ -83,6 +83,22 @@ static void begin_read(struct core_call *call)
     replica_read(call->context->replica, &call->read, timeout_ms);
 }
 
+/* Keeps a call that needs no quorum while this node is about to apply a restore without a leader, because the caller's
+ * roles are unknown until then. Returns false if the call does not wait. */
+static bool await_replay(struct core_call *call)
+{
+    const struct core_op_spec *op = call->spec;
+    struct call_path *path = call->path;
+    if (op->is_internal || op->begin == NULL || (op->quorum && !(call->stale && op->stale)) ||
+        path->n_replay_waiters == REPLAY_WAITERS_MAX || !replica_precedes_restore(call->context->replica))
+        return false;
+    const struct replica_status status = context_get_status(call->context);
+    if (status.leader != 0 || status.applied_index >= status.commit_index)
+        return false;
+    path->replay_waiters[path->n_replay_waiters++] = call;
+    return true;
+}
+
 static void dispatch_call(struct core_call *call)
 {
     const struct core_op_spec *op = call->spec;
@@ -95,6 +111,8 @@ static void dispatch_call(struct core_call *call)
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;
     }
+    if (await_replay(call))
+        return;
     /* A caller without a role may have a role assignment that this node has not applied yet, as is the case for all
      * assignments just after a restart. Check again after a quorum read, so that unauthorized callers cannot write to
      * the log and authorized ones are not refused. The store checks the roles of every command again.
@@ -120,6 +138,14 @@ static void dispatch_call(struct core_call *call)
         refuse_without_quorum(call);
     else
         run_op(call, context_time_ms(call->context));
+}
+
+void dispatch_replay_waiters(struct call_path *path)
+{
+    const uint32_t n = path->n_replay_waiters;
+    path->n_replay_waiters = 0;
+    for (uint32_t i = 0; i < n; i++) /* A call that waits again gets its own slot, or an earlier one. */
+        dispatch_call(path->replay_waiters[i]);
 }
 
 void core_call_run(struct mail *mail)

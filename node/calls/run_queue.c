@@ -90,6 +90,7 @@ static int64_t refuse_call(struct paced_entry *entry)
 void call_path_close(struct call_path *path)
 {
     const int64_t after_delays_us = clock_boot_us() + PACED_QUEUE_DELAY_US_MAX;
+    dispatch_replay_waiters(path); /* The node is closing, so this refuses them. */
     while (path->run_queue.calls.length > 0)
         CHECK(paced_queue_run_next(&path->run_queue.calls, after_delays_us, false, refuse_call));
 }

@@ -311,6 +311,7 @@ void call_path_housekeep(struct call_path *path, bool are_disks_full)
                                             .reserve_bytes = path->context->config.disk_reserve_bytes,
                                             .are_disks_full = are_disks_full};
     struct write_queue *queue, *next_queue;
+    dispatch_replay_waiters(path);
     write_shares_update(&path->writes.shares, &capacity, now_us);
     HASH_ITER (hh, path->writes.queues, queue, next_queue) {
         for (struct core_call *next, *call = TAILQ_FIRST(&queue->calls); call != NULL; call = next) {

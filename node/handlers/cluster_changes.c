@@ -157,8 +157,9 @@ void cluster_check_transfer(struct handlers *handlers, uint64_t leader, int64_t 
 static lapse_result move_node(struct core_call *call, const char *address)
 {
     const lapse_result result = check_viability(call, VIABILITY_MOVE);
-    return lapse_is_ok(result) ? replica_move(call->context->replica, call->state.node.id, address, &call->error)
-                               : result;
+    return lapse_is_ok(result)
+               ? replica_move(call->context->replica, call->state.node.id, address, call->principal, &call->error)
+               : result;
 }
 
 void handle_add_node(struct core_call *call)
@@ -179,7 +180,7 @@ void handle_add_node(struct core_call *call)
                            "Create the node with a new id",
                            call->state.node.id);
     else
-        begun = replica_add(call->context->replica, call->state.node.id, address, &call->error);
+        begun = replica_add(call->context->replica, call->state.node.id, address, call->principal, &call->error);
     if (lapse_is_ok(begun) && !context_has_committed_member(call->context, call->state.node.id, address))
         begun = lapse_fail(&call->error, LAPSE_UNAVAILABLE, "the change is not committed yet; try again later");
     respond_or_wait(call, begun, lapse_v1_AddNodeResponse_fields, &message);
@@ -192,7 +193,7 @@ void handle_remove_node(struct core_call *call)
     if (lapse_is_ok(result) && !call->state.node.discard_audit_records)
         result = node_health_check_last_copy(call->handlers->parts.health, call->state.node.id, &call->error);
     if (lapse_is_ok(result))
-        result = replica_remove(call->context->replica, call->state.node.id, &call->error);
+        result = replica_remove(call->context->replica, call->state.node.id, call->principal, &call->error);
     respond_or_wait(call, result, lapse_v1_RemoveNodeResponse_fields, &message);
 }
 

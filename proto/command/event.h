@@ -4,6 +4,7 @@
 #define LAPSE_PROTO_COMMAND_EVENT_H
 
 #include "base/wire.h"
+#include "proto/command/membership.h"
 #include "proto/command/objects.h"
 #include "proto/command/point.h"
 #include "proto/grant/use.h"
@@ -30,6 +31,7 @@ struct event_message {
     const struct grant_use *use;
     const struct bulk_revocation *bulk_revocation;
     const struct verification *verification;
+    const struct membership_change *membership;
     struct slice actor;
     const struct object *object;
     struct slice receipts;  /* Encoded FIELD_EVENT_RECEIPTS fields. */

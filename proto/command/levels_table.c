@@ -24,6 +24,13 @@ const struct level_field level_fields[] = {
     {&layout_unverified_session, FIELD_UNVERIFIED_SESSION_CAUSE, LEVEL_SEVENTH},
     {&layout_exposure_report, FIELD_EXPOSURE_REPORT_PRESENTERS, LEVEL_SEVENTH},
     {&layout_exposure_report, FIELD_EXPOSURE_REPORT_PRESENTERS_TRUNCATED, LEVEL_SEVENTH},
+    {&layout_disk_command, DISK_COMMAND_RECORD_MEMBERS, LEVEL_SEVENTH},
+    {&layout_disk_record_members_command, DISK_RECORD_MEMBERS_COMMAND_MEMBERS, LEVEL_SEVENTH},
+    {&layout_disk_record_members_command, DISK_RECORD_MEMBERS_COMMAND_ACTOR, LEVEL_SEVENTH},
+    {&layout_disk_recorded_members, DISK_RECORDED_MEMBERS_NODES, LEVEL_SEVENTH},
+    {&layout_disk_recorded_member, DISK_RECORDED_MEMBER_ID, LEVEL_SEVENTH},
+    {&layout_disk_recorded_member, DISK_RECORDED_MEMBER_ADDRESS, LEVEL_SEVENTH},
+    {&layout_disk_recorded_member, DISK_RECORDED_MEMBER_IS_VOTER, LEVEL_SEVENTH},
     {NULL, 0, 0},
 };
 

@@ -405,6 +405,12 @@ lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_
     return start_step(core, now_ms, state, error);
 }
 
+void consensus_infer_commit(struct consensus *core)
+{
+    if (core->raft.configuration_committed_index > core->commit)
+        core->commit = core->raft.commit_index = core->raft.configuration_committed_index;
+}
+
 /* --- Timeouts ----------------------------------------------------------------------------------------------------- */
 
 static int64_t timeout_due_ms(const struct consensus *core)

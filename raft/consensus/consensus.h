@@ -54,6 +54,11 @@ void consensus_free(struct consensus *core);
 lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_state *state,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Raises the commit index to the log's second newest configuration, which is committed because a leader appends a
+ * configuration only after the previous one was committed. Call this after consensus_start, unless configurations are
+ * ignored. */
+void consensus_infer_commit(struct consensus *core);
+
 /* Makes consensus ignore the configurations in the snapshot and the log. The node then follows a leader, but has no
  * members, and neither votes nor campaigns. Call this before consensus_start. */
 void consensus_ignore_configurations(struct consensus *core);

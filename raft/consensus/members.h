@@ -7,8 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
-
-#define MEMBER_ADDRESS_MAX 255u
+#include "proto/command/membership.h"
 
 /* A node's state in the current term. */
 enum replica_state { REPLICA_FOLLOWER, REPLICA_CANDIDATE, REPLICA_LEADER, REPLICA_STOPPED };

@@ -259,6 +259,15 @@ void replica_batch_add_own(struct entry_writer *writer, const struct command *co
     buf_free(&bytes);
 }
 
+void replica_batch_submit_own(struct replica *replica, const struct command *command)
+{
+    struct entry_writer writer;
+    entry_begin(&writer, cluster_clock_stamp_ms(&replica->clock, replica->now.boot_us));
+    replica_batch_add_own(&writer, command, 0);
+    struct log_entry entry = {.type = RAFT_COMMAND, .data = entry_take(&writer)};
+    replica_batch_submit(replica, &entry, 1);
+}
+
 /* Adds a command, unless the entry would then exceed the share that the queue `lane` may use. */
 static bool add_within_share(struct replica *replica, struct entry_writer *writer, enum write_lane lane,
                              struct entry_item item)

@@ -83,9 +83,9 @@ lapse_result epochs_apply_begin(struct apply *apply)
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     store->epoch = command->begin_epoch.epoch;
-    /* Remove the leader preference, because it names the node IDs of the cluster before the restore. */
-    if (store_preference(store).set_ms != 0)
-        object_remove(&store->objects, &store->digest, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
+    /* Remove the leader preference and the members, because they name the nodes of the cluster before the restore. */
+    objects_discard(store, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
+    objects_discard(store, OBJECT_CLUSTER, slice_str(CLUSTER_MEMBERS));
     if (command->begin_epoch.recovery_operator.len > 0)
         roles_set(&store->roles, command->begin_epoch.recovery_operator,
                   roles_bound(&store->roles, command->begin_epoch.recovery_operator) | ROLE_OPERATOR,

@@ -297,8 +297,9 @@ static void remove_stolen_member(struct attacker *attacker)
     struct sim_node *leader = nodes_leader(sim);
     attacker->healed_us = attacker->healed_us == 0 ? sim->now_us : attacker->healed_us;
     if (leader != NULL && lists_member(leader, attacker->stolen->id)) {
-        lapse_result result = leader == attacker->stolen ? replica_transfer(leader->replica, 0, NULL)
-                                                         : replica_remove(leader->replica, attacker->stolen->id, NULL);
+        lapse_result result = leader == attacker->stolen
+                                  ? replica_transfer(leader->replica, 0, NULL)
+                                  : replica_remove(leader->replica, attacker->stolen->id, NULL, NULL);
         sim_trace(sim, leader->id, "expel", attacker->stolen->id, result.code, 0);
         if (sim->now_us - attacker->healed_us > REMOVAL_US) {
             sim_fail(sim, "liveness", "a compromised member cannot be removed");

@@ -415,17 +415,17 @@ static lapse_result change_member(struct sim *sim, struct replica *leader, uint6
         at = members[i].id == id ? i : at;
     }
     if (at == n) {
-        return replica_add(leader, id, node_address((uint32_t)id - 1), error);
+        return replica_add(leader, id, node_address((uint32_t)id - 1), NULL, error);
     }
     if (sim_chance(sim, 100000)) {
         const char address[] = {'m', (char)('0' + id), ':', (char)('1' + sim_below(sim, 9)), '\0'};
-        return replica_move(leader, id, address, error);
+        return replica_move(leader, id, address, NULL, error);
     }
     if (members[at].role == REPLICA_VOTER) {
-        return voters > sim->n_voters_min && has_majority_without(leader, id) ? replica_remove(leader, id, error)
+        return voters > sim->n_voters_min && has_majority_without(leader, id) ? replica_remove(leader, id, NULL, error)
                                                                               : lapse_ok();
     }
-    return sim_chance(sim, 200000) ? replica_remove(leader, id, error) : replica_promote(leader, id, error);
+    return sim_chance(sim, 200000) ? replica_remove(leader, id, NULL, error) : replica_promote(leader, id, error);
 }
 
 static void change_members(struct sim *sim)

@@ -32,6 +32,15 @@ int audit_event_type(const char *name)
     return 0;
 }
 
+const char *audit_describe_membership(const json_t *event, char out[AUDIT_MEMBERSHIP_SIZE])
+{
+    const char *previous = audit_text(event, "membership.previous_address");
+    (void)snprintf(out, AUDIT_MEMBERSHIP_SIZE, "node %" PRId64 " %s at %s%s%s",
+                   audit_number(event, "membership.node_id"), audit_word(event, "membership.action"),
+                   audit_text(event, "membership.address"), *previous != '\0' ? ", previously " : "", previous);
+    return out;
+}
+
 json_t *audit_truncated_text(const char *text)
 {
     size_t len = strlen(text);

@@ -20,6 +20,10 @@ int audit_event_type(const char *name);
  * time. */
 int64_t audit_moment(const json_t *event);
 
+#define AUDIT_MEMBERSHIP_SIZE 600
+/* Describes the event MEMBERSHIP_CHANGED, for example "node 4 ADDED at lapse4:7401". Returns `out`. */
+const char *audit_describe_membership(const json_t *event, char out[AUDIT_MEMBERSHIP_SIZE]);
+
 /* Creates a JSON string from `text`, and drops a trailing incomplete UTF-8 character, such as snprintf may leave. */
 json_t *audit_truncated_text(const char *text);
 

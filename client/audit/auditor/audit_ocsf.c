@@ -112,6 +112,7 @@ static const struct mapping mappings[] = {
     {"EVENT_TASK_ENDED", ENTITY, DELETE, "task", "id", INFORMATIONAL},
     {"EVENT_CHANGES_APPLIED", ENTITY, UPDATE, "changes", "source", MEDIUM},
     {"EVENT_LEADER_PREFERRED", ENTITY, UPDATE, "preference", "", LOW},
+    {"EVENT_MEMBERSHIP_CHANGED", ENTITY, UPDATE, "membership", "node_id", MEDIUM},
     {"EVENT_EXPOSURE_OPENED", ENTITY, CREATE, "exposure", "id", MEDIUM},
     {"EVENT_EXPOSURE_RESOLVED", ENTITY, DELETE, "exposure", "id", MEDIUM},
 };

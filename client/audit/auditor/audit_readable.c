@@ -9,7 +9,9 @@ static const struct addition {
     const char *type, *name;
 } additions[] = {
     {"lapse.v1.Barrier", "assumed"},
+    {"lapse.v1.Event", "membership"},
     {"lapse.v1.Event", "verification"},
+    {"lapse.v1.EventType", "EVENT_MEMBERSHIP_CHANGED"},
     {"lapse.v1.EventType", "EVENT_POINT_ACTIVATED"},
     {"lapse.v1.EventType", "EVENT_VERIFICATION_STARTED"},
     {"lapse.v1.Exposure", "after_revision"},

@@ -68,6 +68,8 @@ static void print_about(FILE *out, const json_t *event)
     }
     if (audit_member(event, "use") != NULL)
         output_escaped(out, "  %" PRId64 " at %s", audit_number(event, "use.count"), audit_text(event, "use.point"));
+    if (audit_member(event, "membership") != NULL)
+        output_escaped(out, "  %s", audit_describe_membership(event, (char[AUDIT_MEMBERSHIP_SIZE]){0}));
     if (audit_member(event, "exposure") != NULL) {
         char text[EXPOSURE_TEXT_SIZE];
         json_t *exposure = exposure_of_event(event);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
 #include "client/cli/output.h"
@@ -89,6 +90,14 @@ static void print_exposure(FILE *out, const struct lapse_event *event)
     json_decref(json);
 }
 
+static void print_membership(FILE *out, const struct lapse_event *event)
+{
+    char text[AUDIT_MEMBERSHIP_SIZE];
+    json_t *json = message_json(&schema_event, event);
+    output_text(out, audit_describe_membership(json, text));
+    json_decref(json);
+}
+
 /* Prints the object that an event concerns, if that object is not a grant. */
 static void print_object(FILE *out, const struct lapse_event *event)
 {
@@ -123,6 +132,8 @@ static void print_object(FILE *out, const struct lapse_event *event)
         output_text(out, *event->scim_client.name != '\0' ? event->scim_client.name : event->scim_resource.name);
     } else if (event->exposure.id != 0) {
         print_exposure(out, event);
+    } else if (event->membership.node_id != 0) {
+        print_membership(out, event);
     } else if (event->bulk_revocation.id != 0) {
         output_escaped(out, "revocation %" PRIu64 ", %" PRIu64 " grant%s ended  %s", event->bulk_revocation.id,
                        event->bulk_revocation.grants, event->bulk_revocation.grants == 1 ? "" : "s",

@@ -303,6 +303,10 @@ static void far_nodes(struct scenario *scenario)
     struct command prefer = by_ops(COMMAND_PREFER_LEADER, "", "");
     prefer.prefer_leader.preference = slice_str("\n\2\10\2\n\2\10\1"); /* Node 2, then node 1. */
     apply_and_seed(scenario, "prefer-leader", prefer);
+    struct command members = {.type = COMMAND_RECORD_MEMBERS, .record_members.members = slice_str("\n\5\10\1\22\1a")};
+    apply_and_seed(scenario, "record-first-members", members);
+    members.record_members = (struct command_record_members){slice_str("\n\5\10\1\22\1b"), slice_str("user:ops")};
+    apply_and_seed(scenario, "record-members", members);
 }
 
 static void seed_probe_report(struct scenario *scenario)

@@ -48,7 +48,8 @@ struct fixture_node {
     /* Values recorded by the replica's callbacks. */
     uint32_t applied, expired, stores, warnings, fatals;
     uint32_t n_members, n_voters;
-    uint64_t led_term; /* Latest term in which the node was reported as leader. */
+    char membership_events[256]; /* For each MEMBERSHIP_CHANGED, "ACTION:NODE:ACTOR " with the action's number. */
+    uint64_t led_term;           /* Latest term in which the node was reported as leader. */
     /* Number of frames that the node sent as leader with a cluster time before it had established that time. */
     uint32_t early_times;
     uint32_t leases; /* Number of lease frames received. */

@@ -652,6 +652,16 @@ static void apply_changes(struct random_commands *world, struct command *command
     arena_free(&values);
 }
 
+static void record_members(struct random_commands *world, struct command *command)
+{
+    /* Node 1 alone, with a spare, with that node as a voter, and with that voter at another address. */
+    static const char *const lists[] = {"\n\7\10\1\22\1a\30\1", "\n\7\10\1\22\1a\30\1\n\5\10\2\22\1b",
+                                        "\n\7\10\1\22\1a\30\1\n\7\10\2\22\1b\30\1",
+                                        "\n\7\10\1\22\1a\30\1\n\7\10\2\22\1c\30\1"};
+    command->record_members.members = slice_str(lists[random_pick(world, ARRAY_LEN(lists))]);
+    command->record_members.actor = slice_str(random_chance(world, 50) ? "user:ops" : "");
+}
+
 static void fill_command(struct random_commands *world, struct command *command)
 {
     switch (command->type) {
@@ -691,6 +701,9 @@ static void fill_command(struct random_commands *world, struct command *command)
         command->principal = random_caller(world);
         command->prefer_leader.preference =
             slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* No node, node 2, or nodes 2 and 1. */
+        break;
+    case COMMAND_RECORD_MEMBERS:
+        record_members(world, command);
         break;
     case COMMAND_ACTIVATE_POINT:
         *command = fixture_activate_point(some_instance(world));
@@ -797,6 +810,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_ALLOW_DISTANT_NODES, 1},
         {COMMAND_RECORD_CLOCK_OFFSET, 1},
         {COMMAND_PREFER_LEADER, 4},
+        {COMMAND_RECORD_MEMBERS, 4},
         {COMMAND_RECORD_USE, 20},
         {COMMAND_RECORD_REPORTS, 15},
         {COMMAND_REPORT_PROBE_RESULT, 20},
@@ -837,7 +851,7 @@ static bool takes_a_key(enum command_type type)
            type != COMMAND_REPORT_SESSION_END && type != COMMAND_REGISTER_POINT && type != COMMAND_BEGIN_EPOCH &&
            type != COMMAND_MARK_TIME_UNVERIFIED && type != COMMAND_ALLOW_DISTANT_NODES &&
            type != COMMAND_REPORT_EXPOSURES && type != COMMAND_RECORD_CLOCK_OFFSET && type != COMMAND_RECORD_REPORTS &&
-           type != COMMAND_RECORD_SETTLED_REVISION;
+           type != COMMAND_RECORD_SETTLED_REVISION && type != COMMAND_RECORD_MEMBERS;
 }
 
 /* --- public functions --------------------------------------------------------------------------------------------- */

@@ -298,7 +298,7 @@ Test(early_election, a_non_voter_starts_no_election)
     struct lapse_error error;
     fixture_start_all(fixture);
     struct fixture_node *leader = fixture_leader(fixture), *newcomer = &fixture->nodes[3];
-    expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:1", NULL, &error)), "%s", error.message);
     fixture_run(fixture, 100);
     uint64_t term = fixture_status(leader).term;
     replica_peer_gone(newcomer->replica, leader->id);

@@ -190,7 +190,7 @@ Test(failure_detector, a_member_that_never_responds_does_not_delay_the_heartbeat
     for (uint32_t i = 0; i < 3; i++)
         fixture_start(&fixture->nodes[i]);
     struct fixture_node *leader = fixture_leader(fixture);
-    expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:1", NULL)));
+    expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:1", NULL, NULL)));
     fixture_run(fixture, 500);
     expect(lapse_is_ok(replica_promote(leader->replica, 4, NULL)));
     fixture_run(fixture, 60000);

@@ -286,7 +286,7 @@ static bool interrupt_catch_up(struct fixture_node *leader, struct fixture_node 
     fixture_start(node);
     node->hold_disk = true;
     fixture_run(node->fixture, 1000);
-    expect(lapse_is_ok(replica_add(leader->replica, node->id, node->id == 1 ? "n1:1" : "n2:1", NULL)));
+    expect(lapse_is_ok(replica_add(leader->replica, node->id, node->id == 1 ? "n1:1" : "n2:1", NULL, NULL)));
     fixture_run(node->fixture, 50);
     expect(lapse_is_ok(replica_promote(leader->replica, node->id, NULL)));
     for (uint32_t i = 0; i < n_jobs; i++) {
@@ -344,6 +344,37 @@ Test(replica_backup, G2_nodes_that_join_a_restored_cluster_never_act_as_its_prev
     }
 }
 
+Test(replica_backup, a_restored_node_without_a_quorum_applies_the_restore)
+{
+    for (int has_backup = 0; has_backup <= 1; has_backup++) {
+        struct fixture *fixture = continue_with_third_node(3, has_backup);
+        struct fixture_node *joined = &fixture->nodes[0], *restored = &fixture->nodes[2];
+        struct fixture_node *const nodes[] = {restored, joined};
+        fixture_start(restored);
+        fixture_start(joined);
+        fixture_run(fixture, 1000);
+        expect(lapse_is_ok(replica_add(restored->replica, 1, "n1:1", NULL, NULL)));
+        fixture_run(fixture, 50);
+        expect(lapse_is_ok(replica_promote(restored->replica, 1, NULL)));
+        fixture_run(fixture, 3000);
+        fixture_kill(restored);
+        fixture_kill(joined);
+        for (size_t i = 0; i < ARRAY_LEN(nodes); i++) {
+            fixture_start(nodes[i]);
+            fixture_run(fixture, 1000);
+            expect_eq(fixture_status(nodes[i]).leader, 0);
+            expect_not(replica_precedes_restore(nodes[i]->replica));
+            fixture_kill(nodes[i]);
+        }
+        fixture_start(restored);
+        fixture_start(joined);
+        fixture_fill(fixture_leader(fixture), 3, 1);
+        fixture_run(fixture, 500);
+        assert_equal_stores(fixture);
+        fixture_free(fixture);
+    }
+}
+
 Test(replica_backup, a_restored_node_rejects_a_configured_peer_whose_removal_follows_its_snapshot)
 {
     struct fixture *fixture = continue_with_third_node(3, true);
@@ -353,7 +384,7 @@ Test(replica_backup, a_restored_node_rejects_a_configured_peer_whose_removal_fol
     fixture->options.snapshot_entries = 5;
     fixture_start(node);
     fixture_run(fixture, 1000);
-    expect(lapse_is_ok(replica_add(node->replica, 1, "n1:1", NULL)));
+    expect(lapse_is_ok(replica_add(node->replica, 1, "n1:1", NULL, NULL)));
     const uint64_t added_index = fixture_status(node).last_index;
     for (uint32_t i = 1; i <= 20; i++)
         fixture_fill(node, 1, i);
@@ -365,9 +396,9 @@ Test(replica_backup, a_restored_node_rejects_a_configured_peer_whose_removal_fol
     fixture_kill(node);
     fixture_start(node);
     fixture_run(fixture, 1000);
-    expect(lapse_is_ok(replica_remove(node->replica, 1, NULL)));
+    expect(lapse_is_ok(replica_remove(node->replica, 1, NULL, NULL)));
     fixture_run(fixture, 50);
-    expect(lapse_is_ok(replica_add(node->replica, 2, "n2:1", NULL)));
+    expect(lapse_is_ok(replica_add(node->replica, 2, "n2:1", NULL, NULL)));
     fixture_run(fixture, 50);
 
     fixture_kill(node);

@@ -335,7 +335,7 @@ Test(replica, a_removed_node_and_the_nodes_that_it_named_are_ignored)
     expect(tells_of(leader->replica, removed->id, 7));
     expect(replica_accepts_peer(leader->replica, 7));
     fixture_run(fixture, 50);
-    expect(lapse_is_ok(replica_remove(leader->replica, removed->id, &error)), "%s", error.message);
+    expect(lapse_is_ok(replica_remove(leader->replica, removed->id, NULL, &error)), "%s", error.message);
     fixture_run(fixture, 50);
     expect(!replica_accepts_peer(leader->replica, removed->id));
     expect(!replica_accepts_peer(leader->replica, 7));
@@ -354,11 +354,11 @@ Test(replica, the_configured_peers_are_dropped_when_one_of_them_reports_the_memb
     expect(lapse_is_ok(members_add(&joined, &(struct replica_member){leader->id, "n:1", REPLICA_SPARE}, NULL)));
     expect(lapse_is_ok(members_add(&joined, &(struct replica_member){removed->id, "m:1", REPLICA_SPARE}, NULL)));
     fixture_run(fixture, 50);
-    expect(lapse_is_ok(replica_remove(leader->replica, removed->id, &error)), "%s", error.message);
+    expect(lapse_is_ok(replica_remove(leader->replica, removed->id, NULL, &error)), "%s", error.message);
     for (uint32_t i = 0; i < 20; i++)
         fixture_fill(leader, 1, i + 1);
     expect(replica_accepts_peer(newcomer, removed->id), "it knows of nothing else");
-    expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:1", NULL, &error)), "%s", error.message);
     fixture_run(fixture, 50);
     expect(lapse_is_ok(replica_promote(leader->replica, 4, &error)), "%s", error.message);
     fixture_run(fixture, 3000);
@@ -379,9 +379,9 @@ Test(replica, a_configured_peer_that_was_removed_before_this_node_was_added_is_r
     replica_join(newcomer->replica, &joined);
     expect(tells_of(newcomer->replica, removed->id, leader->id));
     fixture_run(fixture, 50);
-    expect(lapse_is_ok(replica_remove(leader->replica, removed->id, &error)), "%s", error.message);
+    expect(lapse_is_ok(replica_remove(leader->replica, removed->id, NULL, &error)), "%s", error.message);
     fixture_run(fixture, 50);
-    expect(lapse_is_ok(replica_add(leader->replica, newcomer->id, "n4:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(replica_add(leader->replica, newcomer->id, "n4:1", NULL, &error)), "%s", error.message);
     fixture_run(fixture, 50);
     expect(lapse_is_ok(replica_promote(leader->replica, newcomer->id, &error)), "%s", error.message);
     fixture_run(fixture, 1000);

@@ -85,7 +85,7 @@ Test(replica_read, the_read_request_of_a_removed_node_is_not_a_vote)
     struct fixture *fixture = start_split_cluster(4, 4);
     struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
     cut_off_all_but(fixture, leader, follower);
-    expect(lapse_is_ok(replica_remove(leader->replica, follower->id, NULL)));
+    expect(lapse_is_ok(replica_remove(leader->replica, follower->id, NULL, NULL)));
     expect_eq(round_trips_of_a_read(follower), 0, "two nodes, of three voters, but only one of them votes");
     fixture_free(fixture);
 }

@@ -225,8 +225,8 @@ Test(replica, a_new_node_is_added_catches_up_and_votes)
     struct lapse_error error;
     for (uint32_t i = 0; i < 20; i++)
         fixture_fill(fixture_leader(fixture), 1, i + 1);
-    expect(lapse_is_ok(replica_add(fixture_leader(fixture)->replica, 4, "n4:1", &error)), "%s", error.message);
-    expect_eq(replica_add(fixture_leader(fixture)->replica, 5, "n5:1", &error).code, LAPSE_UNAVAILABLE);
+    expect(lapse_is_ok(replica_add(fixture_leader(fixture)->replica, 4, "n4:1", NULL, &error)), "%s", error.message);
+    expect_eq(replica_add(fixture_leader(fixture)->replica, 5, "n5:1", NULL, &error).code, LAPSE_UNAVAILABLE);
     fixture_run(fixture, 50);
     expect_eq(fixture->nodes[0].n_members, 4);
     expect_eq(fixture->nodes[0].n_voters, 3);
@@ -235,6 +235,48 @@ Test(replica, a_new_node_is_added_catches_up_and_votes)
     expect_eq(newcomer->n_voters, 4);
     expect_eq(newcomer->stores, 1);
     assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
+Test(replica, G9_each_change_of_the_membership_has_one_event)
+{
+    struct fixture *fixture = fixture_new(4, 3);
+    fixture_start_all(fixture);
+    struct fixture_node *leader = fixture_leader(fixture);
+    fixture_run(fixture, 100);
+    expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:2", "user:ops", NULL)));
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_move(leader->replica, 4, "n4:1", "user:oncall", NULL)));
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_promote(leader->replica, 4, NULL)));
+    fixture_run(fixture, 3000);
+    expect(lapse_is_ok(replica_remove(leader->replica, 4, "user:ops", NULL)));
+    fixture_run(fixture, 50);
+    fixture_kill(&fixture->nodes[3]);
+    fixture_kill(leader);
+    leader = fixture_leader(fixture);
+    fixture_run(fixture, 500);
+    expect_str_eq(leader->membership_events, "1:4:user:ops 3:4:user:oncall 2:4: 4:4:user:ops ");
+    fixture_free(fixture);
+}
+
+Test(replica, G9_a_new_leader_records_a_change_whose_record_was_lost)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    fixture_start_all(fixture);
+    struct fixture_node *leader = fixture_leader(fixture);
+    fixture_run(fixture, 100);
+    expect(lapse_is_ok(replica_add(leader->replica, 4, "n4:1", "user:ops", NULL)));
+    fixture_run(fixture, 50);
+    /* This configuration has no record after it, as if the leader had failed before it replicated that entry. */
+    fixture_remove_leader(leader);
+    fixture_run(fixture, 50);
+    fixture_kill(leader);
+    const struct fixture_node *successor = fixture_leader(fixture);
+    fixture_run(fixture, 500);
+    char expected[64];
+    (void)snprintf(expected, sizeof expected, "1:4:user:ops 4:%d: ", (int)leader->id);
+    expect_str_eq(successor->membership_events, expected);
     fixture_free(fixture);
 }
 
@@ -247,7 +289,7 @@ static struct fixture *begin_promotion_of_second_node(void)
     fixture->way_us = 2000;
     fixture_start_all(fixture);
     fixture_run(fixture, 1000);
-    expect(lapse_is_ok(replica_add(first->replica, 2, "n2:1", &error)), "%s", error.message);
+    expect(lapse_is_ok(replica_add(first->replica, 2, "n2:1", NULL, &error)), "%s", error.message);
     fixture_run(fixture, 50);
     expect(lapse_is_ok(replica_promote(first->replica, 2, &error)), "%s", error.message);
     while (first->n_voters == 1)
@@ -315,7 +357,7 @@ Test(replica, G11_a_leader_rejects_its_own_removal_so_that_three_of_four_voters_
     struct fixture_node *leader = fixture_leader(fixture), *lost = fixture_follower(fixture);
     fixture_run(fixture, 50);
     leader->is_mute = true;
-    const lapse_result result = replica_remove(leader->replica, leader->id, &error);
+    const lapse_result result = replica_remove(leader->replica, leader->id, NULL, &error);
     fixture_run(fixture, 20);
     fixture_kill(leader);
     fixture_kill(lost);

@@ -88,7 +88,8 @@ static bool is_a_callers(enum command_type type)
 {
     return type != COMMAND_ADVANCE && type != COMMAND_RECORD_RECEIPTS && type != COMMAND_DEREGISTER_POINT &&
            type != COMMAND_SET_WEBHOOK_CURSOR && type != COMMAND_ALLOW_DISTANT_NODES &&
-           type != COMMAND_RECORD_CLOCK_OFFSET && type != COMMAND_RECORD_SETTLED_REVISION;
+           type != COMMAND_RECORD_CLOCK_OFFSET && type != COMMAND_RECORD_SETTLED_REVISION &&
+           type != COMMAND_RECORD_MEMBERS;
 }
 
 /* Predicts the effect of a command before it is applied. The prediction must not change the store. */
