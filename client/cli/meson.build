@@ -36,6 +36,7 @@ subdir('plan')
 cli_sources = [
   files(
     'access.c',
+    'restore_events.c',
     'restore_lineage.c',
     'restore_replay.c',
     'cluster.c',

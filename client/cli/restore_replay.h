@@ -10,9 +10,8 @@
 #include "client/cli/cli.h"
 
 /* Reports the changes, using the flags --export and --keys, and applies them if `acts` is set. Prints any error and
- * returns an exit code. With `acts`, it fails if changes remain for the operator, unless --accept-missing-changes is
- * given. It warns about the possible loss if no export continues the restored state. It is safe to retry after a
- * failure. */
+ * returns an exit code. With `acts`, it fails if changes remain for the operator, or if the exports do not show all
+ * changes, unless --accept-missing-changes is given. It is safe to retry after a failure. */
 int restore_replay(struct cli *cli, const struct lapse_cluster_status *status, bool acts);
 
 #endif

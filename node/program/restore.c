@@ -135,8 +135,9 @@ static lapse_result begin_epoch(struct disk *disk, struct epoch_base *base, cons
         "1. Ensure that no node of the previous cluster starts again.\n"
         "2. Start this node. It serves only operators. Review the policies, roles and locks.\n"
         "3. lapse cluster open --export DIR --old-nodes-stopped --recovery-key FILE\n"
-        "   DIR is the directory of `lapse audit backup`. Without it, the locks, offboardings, revocations and\n"
-        "   removals since %s are lost. First repeat any that DIR does not contain.\n"
+        "   DIR is the directory of `lapse audit backup`, which has the locks, offboardings, revocations and\n"
+        "   removals since %s. First repeat any that DIR does not contain.\n"
+        "   Without an audit backup, repeat all of them, and replace --export with --accept-missing-changes.\n"
         "4. Add more nodes: lapsed join --cluster %s ...\n",
         cluster, base->state.identity.node_id,
         plan->keep_grants ? "Existing grants remain active." : "All grants are revoked when the node starts.",

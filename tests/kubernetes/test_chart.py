@@ -753,7 +753,8 @@ class Installation(unittest.TestCase):
         )
         kubectl("scale", "statefulset/lapse", "--replicas=3")
         lapse("operator", "cluster", "status", "--voters=1", "--timeout=3m")
-        lapse("operator", "cluster", "open", "--recovery-key=recovery/recovery.key", "--old-nodes-stopped")
+        opening = "cluster", "open", "--recovery-key=recovery/recovery.key", "--old-nodes-stopped"
+        lapse("operator", *opening, "--accept-missing-changes")  # The test needs the later writes to be lost.
         for pod in 2, 3:
             lapse_nodes("replace", pod)
         self.assertEqual(node_ids(), ids)

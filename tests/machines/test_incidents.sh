@@ -125,7 +125,10 @@ runbook $plan "Restore the cluster" 1 | admin
 ! admin <<<./run.sh || die "run.sh has continued although the restore awaits its review"
 ! runbook $plan "Restore the cluster" 3 | admin || die "it opened although old nodes may be running"
 refused_with "lapse cluster open" || die "the cluster is open before the review"
-! admin <<<'./run.sh open --old-nodes-stopped' || die "run.sh has succeeded although two nodes are missing"
+! admin <<<'./run.sh open --old-nodes-stopped' || die "it opened without an audit backup"
+refused_with "lapse cluster open" || die "the cluster is open without an audit backup"
+! admin <<<'./run.sh open --old-nodes-stopped --accept-missing-changes' ||
+  die "run.sh has succeeded although two nodes are missing"
 resolve_exposures
 ! may || die "a grant has survived that may have been revoked"
 # Simulates an operator who disabled these nodes while they had no network.
@@ -144,7 +147,7 @@ lapse cluster roles set user:operator --remove --until committed --cert pki/onca
 END
 ! admin <<<'./run.sh restore survivor' || die "a running cluster was restored because its status was denied"
 runbook $incidents "All operators are locked out" | admin
-runbook $plan "Restore the cluster" 3 | admin
+admin <<<'./run.sh open --accept-missing-changes' # The plan has no backup machine yet.
 resolve_exposures
 admin <<<'lapse cluster roles set user:operator operator approver --until committed'
 ask

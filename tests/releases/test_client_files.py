@@ -68,7 +68,15 @@ def test_the_keys_of_a_pki_directory_sign_and_its_crl_stays_in_force(cluster):
     run(LAPSED, "recover", "--yes", "--data-dir", cluster.node.dir)
     cluster.node.launch()
     eventually("the node responds", lambda: cluster.lapse("ops", "policy", "list", code=None).returncode == 0)
-    cluster.lapse("ops", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key")
+    cluster.lapse(
+        "ops",
+        "cluster",
+        "open",
+        "--old-nodes-stopped",
+        "--recovery-key",
+        cluster.pki.dir / "recovery.key",
+        "--accept-missing-changes",
+    )
 
 
 def test_the_profiles_connect_and_the_login_is_renewed(cluster):

@@ -27,6 +27,42 @@ static int is_archive(const struct dirent *entry)
     return fnmatch(PATTERN, entry->d_name, 0) == 0 || strcmp(entry->d_name, AUDIT_ARCHIVE_LATEST) == 0;
 }
 
+/* --- Audit backups ------------------------------------------------------------------------------------------------ */
+
+#define FROM_INFIX "-from-"
+
+/* Returns false unless `name` is exactly as audit_backup_path writes it. */
+static bool parse_archive_name(const char *name, struct audit_archive_id *archive)
+{
+    char path[AUDIT_ARCHIVE_NAME_SIZE];
+    const char *infix = strstr(name, FROM_INFIX);
+    *archive = (struct audit_archive_id){strtoull(name + strcspn(name, "0123456789"), NULL, 10),
+                                         infix != NULL ? strtoull(infix + strlen(FROM_INFIX), NULL, 10) : 0};
+    audit_backup_path("", *archive, path, sizeof path);
+    return strcmp(path + 1, name) == 0;
+}
+
+size_t audit_backup_list(const char *backup, struct audit_archive_id **archives)
+{
+    struct dirent **entries = NULL;
+    const int n_entries = scandir(backup, &entries, NULL, versionsort);
+    size_t n = 0;
+    *archives = mem_calloc(n_entries > 0 ? (size_t)n_entries : 1, sizeof **archives);
+    for (int i = 0; i < n_entries; i++) {
+        n += parse_archive_name(entries[i]->d_name, &(*archives)[n]);
+        free(entries[i]);
+    }
+    free(entries);
+    return n;
+}
+
+void audit_backup_path(const char *backup, struct audit_archive_id archive, char *path, size_t size)
+{
+    (void)snprintf(path, size, "%s/" AUDIT_ARCHIVE_EPOCH_PREFIX "%" PRIu64, backup, archive.epoch);
+    if (archive.from != 0)
+        cstr_append(path, size, FROM_INFIX "%" PRIu64, archive.from);
+}
+
 /* --- Directories -------------------------------------------------------------------------------------------------- */
 
 struct directory {

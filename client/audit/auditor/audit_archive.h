@@ -13,8 +13,20 @@
 
 #define AUDIT_ARCHIVE_NAME_SIZE 64
 #define AUDIT_ARCHIVE_LATEST "latest.jsonl.gz"
-/* An audit backup is a directory with one archive for each epoch, whose name is this prefix and the decimal epoch. */
 #define AUDIT_ARCHIVE_EPOCH_PREFIX "epoch-"
+
+/* An audit backup is a directory with the archive epoch-N for each epoch. An archive has no gaps, so the records that
+ * follow lost ones are in another archive, epoch-N-from-REVISION. */
+struct audit_archive_id {
+    uint64_t epoch;
+    uint64_t from; /* REVISION, or 0 for the epoch's first archive. */
+};
+
+/* Returns the number of archives in an audit backup, which is 0 if `backup` is not a readable directory. Sets
+ * `*archives` to their IDs in ascending order. The caller frees that array. */
+size_t audit_backup_list(const char *backup, struct audit_archive_id **archives);
+/* Writes the path of an archive. It needs up to AUDIT_ARCHIVE_NAME_SIZE bytes more than `backup`. */
+void audit_backup_path(const char *backup, struct audit_archive_id archive, char *path, size_t size);
 
 /* Writes the file name for the revisions from `first` to `last`, and returns `name`. */
 const char *audit_archive_name(uint64_t first, uint64_t last, char name[AUDIT_ARCHIVE_NAME_SIZE]);

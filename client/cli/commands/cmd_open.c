@@ -143,8 +143,9 @@ static const struct cli_flag open_flags[] = {
     {
         .name = "accept-missing-changes",
         .kind = CLI_SWITCH,
-        .help = "open the cluster although the exports contain changes that cannot be reapplied automatically, such "
-                "as a new deny rule, or although no archive leads to the restored state",
+        .help = "open the cluster although later restrictions may be missing, because there is no --export, the "
+                "exports do not continue the restored state, or they contain changes that cannot be reapplied "
+                "automatically, such as a new deny rule",
     },
     KEYS_FLAG,
     PASSPHRASE_FLAG,

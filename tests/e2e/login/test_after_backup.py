@@ -147,6 +147,7 @@ class AfterBackup(unittest.TestCase):
             self.assertIn("until it is lifted", locks[name], "a shorter lock must not replace a longer one")
         self.assertIn("logged out after the backup", locks["subject:user:dev7"], "the logout outlasts the short lock")
         self.assertIn("UNLOCKED resource:api/*", reported)
+        self.assertIn("SCIM_CHANGED directory", reported, "the SCIM client could not disable a user that was lost")
         self.assertEqual(
             {
                 subject: self.allows("db/orders", subject=subject, key_sha256=bytes.fromhex(key))

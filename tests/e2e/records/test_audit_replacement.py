@@ -9,7 +9,17 @@ import signal
 import sqlite3
 import unittest
 
-from tests.support.harness import BULK_REQUESTERS, WAIT_TIMEOUT_S, Cluster, eventually, grpc, principal, refused
+from tests.support.harness import (
+    BULK_REQUESTERS,
+    LAPSED,
+    WAIT_TIMEOUT_S,
+    Cluster,
+    eventually,
+    grpc,
+    principal,
+    refused,
+    run,
+)
 
 SMALL_SNAPSHOTS = {"raft-snapshot-bytes": "1MiB", **BULK_REQUESTERS}
 
@@ -73,9 +83,8 @@ class Replacement(unittest.TestCase):
 
     def check_backups_after_a_loss_in_the_middle(self, cluster):
         """Lets both nodes lose records 101 to 200. The first node has also deleted the earlier records."""
-        old, new = cluster.dir / "old", cluster.dir / "new"
+        old, new, late = cluster.dir / "old", cluster.dir / "new", cluster.dir / "late"
         cluster.lapse("operator", "audit", "backup", old)
-        last_copy = (old / "epoch-1/latest.jsonl.gz").read_bytes()
         pruned, holder = cluster.nodes
         for node in cluster.nodes:
             node.kill(signal.SIGTERM)
@@ -91,15 +100,41 @@ class Replacement(unittest.TestCase):
             node.launch()
         self.wait_for_loss(cluster, 100)
 
-        self.assertIn("records 101 to 200 are lost", cluster.output("operator", "audit", "backup", old, code=10))
-        self.assertEqual((old / "epoch-1/latest.jsonl.gz").read_bytes(), last_copy)
-        written = cluster.output("operator", "audit", "backup", new, "--records", 500, node=holder)
-        self.assertIn("records 1 to 100 are not included", written)
-        self.assertIn("records 101 to 200 are lost", written)
+        grant = self.revoke_new_grant(cluster)
+        query = lambda archive: cluster.output("auditor", "audit", "query", "--export", archive)
+        verify = lambda archive: cluster.output("auditor", "audit", "verify", archive, "--keys", archive / "keys")
+
+        # This backup has the only copy of the lost records.
+        self.assertIn("is complete: records 1 to", cluster.output("operator", "audit", "backup", old, node=holder))
+        self.assertIn("records 1 to", verify(old / "epoch-1"))
+        self.assertIn(grant, query(old / "epoch-1"))
+
+        back_up = lambda *flags, **options: cluster.output("operator", "audit", "backup", new, *flags, **options)
+        for _ in range(2):
+            self.assertIn("records 101 to 200 are lost", back_up("--records", 500, node=holder, code=9))
+        self.assertIn("records 1 to 100,", verify(new / "epoch-1"))
+        self.assertIn(grant, query(new / "epoch-1-from-201"))
+        back_up("--accept-lost-records", node=pruned)
+        back_up("--confirm")
+
+        cluster.output("operator", "audit", "backup", late, "--records", 500, node=pruned, code=9)
         for endpoints in f"{pruned.endpoint},{holder.endpoint}", f"{holder.endpoint},{pruned.endpoint}":
-            rejected = cluster.output("operator", "audit", "backup", new, "--confirm", "--endpoints", endpoints, code=9)
+            rejected = cluster.output(
+                "operator", "audit", "backup", late, "--confirm", "--endpoints", endpoints, code=9
+            )
             self.assertIn(f"{holder.endpoint}, which keeps its records: the node may have records 1 to 100", rejected)
             self.assertNotIn(pruned.endpoint, rejected)
+
+        for node in cluster.nodes:
+            node.kill()
+        shutil.rmtree(holder.dir)
+        place = "--node-id", holder.id, "--address", f"{holder.host}:{holder.peer_port}", "--data-dir", holder.dir
+        run(LAPSED, "restore", "--from", cluster.dir / "state.backup", *place)
+        cluster.nodes = [holder.launch()]
+        cluster.wait_ready()
+        opening = "operator", "cluster", "open", "--old-nodes-stopped", "--export"
+        self.assertIn("lacks records 101 to 200", cluster.output(*opening, new, code=10))
+        cluster.lapse(*opening, old)
 
     def wait_for_loss(self, cluster, n_records):
         eventually(
@@ -110,6 +145,7 @@ class Replacement(unittest.TestCase):
     def test_G9_the_last_copy_of_a_record_blocks_the_gate_and_the_removal(self):
         with Cluster(settings=SMALL_SNAPSHOTS) as cluster:
             first = self.revoke_new_grant(cluster)
+            cluster.lapse("operator", "cluster", "backup", cluster.dir / "state.backup")
             self.take_snapshots(cluster)
             self.revoke_new_grant(cluster)
             backed_up = json.loads(cluster.output("auditor", "audit", "head"))["head"]["revision"]
@@ -178,17 +214,18 @@ class Replacement(unittest.TestCase):
                 self.assertIn(later, cluster.output(user, "evidence", *args))
             self.assertIn("REVOKED", cluster.output("auditor", "audit", "query", "--grant", later))
             backup = ["operator", "audit", "backup", cluster.dir / "backup"]
-            for command in (
-                ["auditor", "report"],
-                backup,
-                ["auditor", "audit", "archive", "--out", cluster.dir / "archive", "--records", 2],
-                ["auditor", "report", "--archive", cluster.dir / "archive"],
+            for code, *command in (
+                [0, "auditor", "report"],
+                [9, *backup],
+                [9, "auditor", "audit", "archive", "--out", cluster.dir / "archive", "--records", 2],
+                [0, "auditor", "report", "--archive", cluster.dir / "archive"],
             ):
-                printed = " ".join(cluster.output(*command).split())
+                printed = " ".join(cluster.output(*command, code=code).split())
                 self.assertIn(f"{gap} are lost", printed)
                 self.assertNotIn("is complete", printed)
             self.assertEqual(
-                json.loads(cluster.output(*backup, "--output", "json"))["lost"], [{"first": "1", "last": str(last)}]
+                json.loads(cluster.lapse(*backup, "--output", "json", code=9).stdout)["lost"],
+                [{"first": "1", "last": str(last)}],
             )
             cluster.lapse(*backup, "--confirm")
 

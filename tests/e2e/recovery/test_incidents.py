@@ -155,6 +155,6 @@ class Incidents(unittest.TestCase):
             cluster.lapse(
                 "operator", "offboard", "user:oncall", "--reason", "certificate stolen", "--until", "committed"
             )
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped")
+            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--accept-missing-changes")
             self.assertIn("has no role", cluster.output("oncall", "cluster", "roles", "list", code=2))
             self.assertIn("user:operator", cluster.output("operator", "cluster", "roles", "list"))

@@ -50,10 +50,13 @@ class Restore(PlannedCase):
             self.assertIn("Usage: run.sh", self.run_sh("open", "--help").stdout)
             self.run_sh("open", "-h", error="still closed")
 
+        with self.subTest("a cluster without an audit backup stays closed"):
+            self.run_sh("open", error="--accept-missing-changes")
+
         with self.subTest("an opening that was interrupted is completed"):
             (self.work / "bin/sync").write_text("#!/bin/sh\necho interrupted >&2; exit 1\n")
             (self.work / "bin/sync").chmod(0o755)
-            self.run_sh("open", error="interrupted")
+            self.run_sh("open", "--accept-missing-changes", error="interrupted")
             (self.work / "bin/sync").unlink()
             self.run_until_check("open")
             self.assertNotIn("for operators only", self.lapse("cluster", "status", "--voters=3"))
@@ -75,7 +78,7 @@ class Restore(PlannedCase):
 
         with self.subTest("a cluster that was opened without the script is not replaced"):
             self.run_sh("restore", "survivor")
-            self.lapse("cluster", "open", "--old-nodes-stopped", "--unsigned")
+            self.lapse("cluster", "open", "--old-nodes-stopped", "--unsigned", "--accept-missing-changes")
             # An enforcement point chooses the text of its finding, which must not make the cluster appear closed.
             finding = "CRITICAL  point web cannot serve: (restored, for operators only"
             wrapper = self.work / "bin/lapse"
@@ -93,7 +96,7 @@ class Restore(PlannedCase):
         lost.write_bytes((self.dir / "pki/node1.pem").read_bytes())
         self.wipe(HOSTS[0])
         self.run_sh("restore", backup)
-        self.run_until_check("open")
+        self.run_until_check("open", "--accept-missing-changes")
         self.assertTrue(self.is_revoked(lost))
 
         self.lock("dev1")

@@ -12,6 +12,8 @@ import pytest
 from tests.support import documents
 from tests.support.harness import LAPSED, LARGE_WRITES, Cluster, eventually, grpc, messages, principal, run, spiffe_id
 
+ACCEPT = "--accept-missing-changes"
+
 
 class Restore(unittest.TestCase):
     def check(self, cluster, node, allowed):
@@ -30,7 +32,7 @@ class Restore(unittest.TestCase):
         """Makes `node` the only node, for commands that contact all nodes."""
         cluster.nodes = [node]
 
-    def inspect_and_open(self, cluster, node, grant, state="REVOKED", since=()):
+    def inspect_and_open(self, cluster, node, grant, state="REVOKED", since=(ACCEPT,)):
         """Asserts that the closed cluster serves only operators. Then opens it, and asserts that it serves all users
         without the ended grant."""
         self.refused(
@@ -95,7 +97,7 @@ class Restore(unittest.TestCase):
                 self.assertIn("lapse cluster open", refused.exception.details())
             snapshot = "watch", "--snapshot", "--limit", "0", "--output", "json"
             self.assertIn(grant.id, cluster.output("operator", *snapshot))
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--unsigned")
+            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--unsigned", ACCEPT)
             self.assertIn(grant.id, cluster.output("dev2", *snapshot))
 
     def test_G10_restorable_from_a_backup_on_new_machines(self):
@@ -147,21 +149,23 @@ class Restore(unittest.TestCase):
             self.check(cluster, second, True)
             old.kill()
 
-            # Without a leader, a restarted node has applied only the backup, in which the grant is active.
+            # Without a leader, a restarted node must not respond from the backup, in which the grant is active.
             def read_stale():
                 try:
                     request = messages("grants").GetRequest(grant_id=grant.id)
                     stub = cluster.stub("operator", "Grants", second)
                     return stub.Get(request, metadata=[("lapse-stale", "1")], timeout=10).grant.state
-                except grpc.RpcError as error:
+                except grpc.RpcError:
                     cluster.renew("operator", second)
-                    return "no leader yet" in error.details() and error.code()
+                    return None
 
             self.assertEqual(read_stale(), messages("grant").REVOKED)
             for node in first, second:
                 node.kill()
             second.launch()
-            self.assertEqual(eventually("node 2 responds", read_stale), grpc.StatusCode.UNAVAILABLE)
+            self.assertEqual(eventually("node 2 responds", read_stale), messages("grant").REVOKED)
+            lone = cluster.status(second)
+            self.assertEqual((lone.leader_id, lone.join_id, lone.epoch), (0, name, int(status["epoch"])))
             second.kill()
 
     def test_G10_restorable_from_one_survivor(self):
@@ -285,9 +289,12 @@ class AuditBackup(unittest.TestCase):
         self.assert_locked_users("dev2")
         self.assertNotIn(self.WARNING, output)
 
-    def test_forgotten_export_is_reported_and_can_be_applied_later(self):
+    def test_G10_forgotten_export_keeps_the_cluster_closed_and_can_be_applied_later(self):
         self.restore()
-        self.assertIn(self.WARNING, self.open(*self.signed))
+        self.assert_rejected(
+            f"--export DIR, or repeat the lost changes (with --until committed), and then add {ACCEPT}"
+        )
+        self.assertIn(self.WARNING, self.open(ACCEPT, *self.signed))
         self.assertIn("nothing was changed", self.lapse("cluster", "open", "--export", self.audit, code=10))
         for flags in self.signed, ():
             self.assert_locked_users()
@@ -296,7 +303,7 @@ class AuditBackup(unittest.TestCase):
             self.lapse("unlock", f"subject:{principal('dev2')}")
         self.assertIn("already open", self.open(code=10))
 
-    def test_outdated_backup_is_reported_and_a_damaged_one_is_rejected(self):
+    def test_outdated_backup_and_a_damaged_one_are_rejected(self):
         self.cluster.request_active()
         self.back_up_state()
         self.restore()
@@ -306,8 +313,61 @@ class AuditBackup(unittest.TestCase):
         self.assertIn(file.name, self.open("--export", self.audit, *self.signed, code=11))
         self.assertIn("lapse cluster open", self.cluster.output("dev1", "list", code=10))
         file.write_bytes(content)
+        self.assert_rejected("may be missing", "--export", self.audit)
+        self.assertIn(self.WARNING, self.open("--export", self.audit, ACCEPT, *self.signed))
+        self.assert_locked_users("dev2")
+
+    def test_survivor_that_is_ahead_of_its_archive_needs_no_flag(self):
+        self.cluster.request_active()
+        for _ in range(2):
+            self.recover()
+        self.assert_rejected("may be missing")
         self.assertIn(self.WARNING, self.open("--export", self.audit, *self.signed))
         self.assert_locked_users("dev2")
+
+    def read_expiries(self):
+        lines = self.cluster.lapse("operator", "eligibility", "list", "--output", "json").stdout.splitlines()
+        return {each["name"]: int(each["expires_ms"]) for each in map(json.loads, lines)}
+
+    def test_G10_restrictions_are_reapplied_or_listed(self):
+        certify = lambda name, expiry: self.lapse("eligibility", "certify", name, "--expires", expiry, "--reason", "x")
+        start = lambda name: self.lapse("campaign", "start", name, "--due", "+14d", "--reason", "test")
+        for name in "shorter", "longer", "over", "corrected", "decided":
+            terms = "--member", principal("dev1"), "--resource", f"{name}/*", "--expires", "+90d", "--reason", "test"
+            self.lapse("eligibility", "put", name, *terms)
+        self.back_up_state()
+        before = self.read_expiries()
+        for name, expiry in dict(shorter="+1h", longer="+200d", corrected="+1h", decided="+1h").items():
+            certify(name, expiry)
+        certify("corrected", "+100d")
+        after = self.read_expiries()
+        certify("over", "+1s")
+        self.back_up_audit_log()
+        harmless = shutil.copytree(self.audit, self.cluster.dir / "harmless")
+        for name in "closed", "running":
+            start(name)
+        self.lapse("campaign", "close", "closed", "--reason", "test")
+        self.lapse("lifecycle", "set", "--movers", 2)
+        self.back_up_audit_log()
+        self.restore()
+        certify("decided", "+30d")
+        decided = self.read_expiries()["decided"]
+
+        output = self.open("--export", self.audit, *self.signed, code=10)
+        self.assertEqual(
+            set(re.findall(r"manually with --until committed: (.*)", output)),
+            {"CAMPAIGN_STARTED running", "LIFECYCLE_SET user:operator", "ELIGIBILITY_CERTIFIED decided"},
+        )
+        self.assertIn("not required for the opening: ELIGIBILITY_CERTIFIED longer", output)
+        self.assertNotIn("running", self.lapse("campaign", "list"))
+        eventually("the shortest eligibility has expired", lambda: "over" not in self.read_expiries())
+        del before["over"]
+        self.assertEqual(self.read_expiries(), before | {"shorter": after["shorter"], "decided": decided})
+
+        certify("decided", "+10m")
+        start("running")
+        self.assertNotIn("CAMPAIGN", self.open("--export", self.audit, *self.signed, code=10))
+        self.open("--export", harmless, *self.signed)
 
     def assert_rejected(self, message, *flags):
         self.assertIn(message, self.open(*flags, *self.signed, code=None))
@@ -333,7 +393,8 @@ class AuditBackup(unittest.TestCase):
         self.restore()
         self.lock_and_back_up("dev1")
         self.restore()
-        output = self.open("--export", self.audit, *self.signed)
+        self.assertIn("may be missing", self.open("--export", self.audit, *self.signed, code=10))
+        output = self.open("--export", self.audit, ACCEPT, *self.signed)
         self.assertIn(self.WARNING, output)
         self.assertNotIn("--export DIR", output)
         self.assert_locked_users("dev1")
@@ -352,7 +413,7 @@ class AuditBackup(unittest.TestCase):
         self.backup = backups[not is_newer_first]
         self.restore()
         self.assert_rejected("locked: subject:user:dev1", "--export", self.audit)
-        self.open("--export", self.audit, "--accept-missing-changes", *self.signed)
+        self.open("--export", self.audit, ACCEPT, *self.signed)
         self.assert_locked_users("dev2")
 
     def test_lock_after_a_restore_of_an_older_backup_keeps_the_cluster_closed(self):
@@ -407,7 +468,8 @@ class AuditBackup(unittest.TestCase):
         self.restore()
         self.assert_rejected("locked: subject:user:dev2", "--export", self.audit)
         self.lapse("lock", "subject", principal("dev2"), "--reason", "repeated", "--until", "committed")
-        self.open("--export", self.audit, *self.signed)
+        self.assert_rejected("may be missing", "--export", self.audit)
+        self.open("--export", self.audit, ACCEPT, *self.signed)
         self.assert_locked_users("dev2")
 
     def test_loss_before_the_restored_revision_is_reported_if_a_closed_cluster_has_no_archive(self):
@@ -418,8 +480,9 @@ class AuditBackup(unittest.TestCase):
         self.restore()
         for flags in (), ("--export", self.audit):
             self.assertIn("since the earlier backup", self.lapse("cluster", "open", *flags, code=10))
+            self.assert_rejected("may be missing", *flags)
 
-    def test_directory_with_a_longer_former_epoch_and_nothing_to_reapply_is_accepted(self):
+    def test_directory_with_a_longer_former_epoch_has_nothing_to_reapply(self):
         self.add_records(30)
         self.back_up_audit_log()
         self.restore()
@@ -428,7 +491,9 @@ class AuditBackup(unittest.TestCase):
         self.add_records(2)
         self.back_up_state()
         self.restore()
-        self.assertRegex(self.open("--export", self.audit, *self.signed), f"(?s)another history.*{self.WARNING}")
+        output = self.open("--export", self.audit, *self.signed, code=10)
+        self.assertRegex(output, f"(?s)another history.*{self.WARNING}.*may be missing")
+        self.open("--export", self.audit, ACCEPT, *self.signed)
         self.assert_locked_users("dev2")
 
     def test_damaged_file_matters_only_if_it_may_contain_a_missing_change(self):
@@ -547,24 +612,24 @@ class AuditBackup(unittest.TestCase):
         self.assertNotRegex(output, "omit --export|user:leaver")
         self.lapse("lock", "subject", principal("dev2"), "--reason", "repeated", "--until", "committed")
         self.assert_rejected("no archive leads to the restored state", "--export", self.audit)
-        self.open("--export", self.audit, "--accept-missing-changes", *self.signed)
+        self.open("--export", self.audit, ACCEPT, *self.signed)
         self.assert_locked_users("dev2")
 
-    def test_backup_that_is_newer_than_the_archive_needs_neither_its_old_files_nor_a_flag(self):
+    def test_backup_that_is_newer_than_the_archive_does_not_need_its_old_files(self):
         self.add_records(20)
         self.back_up_audit_log("--records", 4)
         self.lapse("unlock", f"subject:{principal('dev2')}")
         self.back_up_state()
         self.restore()
         min(self.audit.glob("epoch-1/0*.gz")).write_bytes(b"damaged")
-        self.assertIn(self.WARNING, self.open("--export", self.audit, *self.signed))
+        self.assertIn(self.WARNING, self.open("--export", self.audit, ACCEPT, *self.signed))
         self.assert_locked_users()
 
     def test_archive_of_another_cluster_is_rejected_despite_the_flag(self):
         with Cluster(nodes=1) as other:
             other.lapse("operator", "audit", "backup", self.cluster.dir / "other")
         self.restore()
-        self.assert_rejected("another cluster", "--export", self.cluster.dir / "other", "--accept-missing-changes")
+        self.assert_rejected("another cluster", "--export", self.cluster.dir / "other", ACCEPT)
 
     def test_export_without_signatures_is_rejected_if_keys_are_given(self):
         export, keys = self.cluster.dir / "unsigned.jsonl", ("--keys", self.audit / "epoch-1/keys")

@@ -68,7 +68,9 @@ class RestorePoints(unittest.TestCase):
             cluster.request_active(resource="db/old")
             eventually("the agent permits", lambda: self.permits("db/old"))
             self.restore(cluster)
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--unsigned")
+            cluster.lapse(
+                "operator", "cluster", "open", "--old-nodes-stopped", "--unsigned", "--accept-missing-changes"
+            )
             cluster.request_active(resource="db/new")
             eventually(
                 "the agent reports the missing signature",
@@ -92,7 +94,13 @@ class RestorePoints(unittest.TestCase):
             )
             self.restore(cluster)
             cluster.lapse(
-                "operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key"
+                "operator",
+                "cluster",
+                "open",
+                "--old-nodes-stopped",
+                "--recovery-key",
+                cluster.pki.dir / "recovery.key",
+                "--accept-missing-changes",
             )
             cluster.request_active(resource="db/new")
             agent.start()
@@ -108,7 +116,13 @@ class RestorePoints(unittest.TestCase):
             agent.stop(signal.SIGKILL)
             self.restore(cluster)
             cluster.lapse(
-                "operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key"
+                "operator",
+                "cluster",
+                "open",
+                "--old-nodes-stopped",
+                "--recovery-key",
+                cluster.pki.dir / "recovery.key",
+                "--accept-missing-changes",
             )
 
             def exposures():

@@ -119,7 +119,8 @@ fetch_audit() {
     mv restore/fetched restore/audit
   else
     warnings+=("No backup of the audit log was found, so revocations and locks after revision $1 are LOST."
-      "If you have a copy, open the cluster with: --export DIR/audit")
+      "If you have a copy, open the cluster with: --export DIR/audit"
+      "Otherwise repeat those changes, and open the cluster with: --accept-missing-changes")
   fi
 }
 

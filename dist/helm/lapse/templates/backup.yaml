@@ -65,7 +65,7 @@ spec:
           serviceAccountName: {{ quote . }}
           {{- end }}
           restartPolicy: Never
-          {{- $audit := include "lapse.backupContainer" (list $ "audit" "audit" "backup" "/backups/audit") }}
+          {{- $audit := include "lapse.backupContainer" (list $ "audit" "audit" "backup" "/backups/audit" "--accept-lost-records") }}
           {{- if $copies }}
           # Each container starts only after the previous one has succeeded, so a failed copy is never confirmed.
           initContainers:
