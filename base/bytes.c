@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <utf8proc.h>
 
 #include "base/check.h"
 #include "base/fatal.h"
@@ -80,23 +81,12 @@ bool slice_to_cstr(struct slice text, char *out, size_t size)
 
 size_t utf8_decode(const uint8_t *at, const uint8_t *end, uint32_t *code)
 {
-    static const uint32_t smallest[] = {0, 0, 0x80, 0x800, 0x10000};
-    size_t len = at[0] < 0x80             ? 1
-                 : (at[0] & 0xE0) == 0xC0 ? 2
-                 : (at[0] & 0xF0) == 0xE0 ? 3
-                 : (at[0] & 0xF8) == 0xF0 ? 4
-                                          : 0;
-    if (len == 0 || (size_t)(end - at) < len)
+    utf8proc_int32_t decoded = at[0];
+    const utf8proc_ssize_t len = at[0] < 0x80 ? 1 : utf8proc_iterate(at, end - at, &decoded);
+    if (len <= 0)
         return 0;
-    *code = len == 1 ? at[0] : at[0] & (0x7Fu >> len);
-    for (size_t i = 1; i < len; i++) {
-        if ((at[i] & 0xC0) != 0x80)
-            return 0;
-        *code = *code << 6 | (at[i] & 0x3F);
-    }
-    if (*code < smallest[len] || *code > 0x10FFFF || (*code >= 0xD800 && *code <= 0xDFFF))
-        return 0;
-    return len;
+    *code = (uint32_t)decoded;
+    return (size_t)len;
 }
 
 bool slice_is_text(struct slice text, bool allow_newline)

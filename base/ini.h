@@ -5,7 +5,8 @@
  *   http = 127.0.0.1:7402
  *
  * Builds of inih differ in how they treat continuation lines, comments after a value and overlong lines, so none of
- * these is passed to inih. Leading blanks are stripped, and the other two are errors. */
+ * these is passed to inih. Each line is trimmed (base/split.h), and the other two are errors. So is text after a
+ * section's name, which inih would discard. */
 #ifndef LAPSE_BASE_INI_H
 #define LAPSE_BASE_INI_H
 

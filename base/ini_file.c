@@ -11,10 +11,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/bom.h"
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/split.h"
 
 /* Maximum length of a [section] line, because inih silently truncates longer section names. */
 #define SECTION_LINE_MAX 48
@@ -59,25 +59,17 @@ static void fail_at(struct reader *reader, uint32_t line, enum lapse_code code, 
 static const char *validate_line(struct slice line, size_t capacity)
 {
     bool comment = line.len > 0 && (line.data[0] == '#' || line.data[0] == ';');
-    if (line.len + 3 > capacity || (line.len > SECTION_LINE_MAX && line.data[0] == '['))
+    const bool is_section = line.len > 0 && line.data[0] == '[';
+    if (line.len + 3 > capacity)
         return "the line is too long";
     if (!slice_is_text(line, true))
         return "the line contains a control character or is not UTF-8";
     for (size_t i = 1; i < line.len && !comment; i++)
         if ((line.data[i] == ';' || line.data[i] == '#') && (line.data[i - 1] == ' ' || line.data[i - 1] == '\t'))
             return "a comment must be on a line of its own";
-    return NULL;
-}
-
-static struct slice read_line(struct reader *reader)
-{
-    struct slice line = slice_cut(&reader->rest, '\n');
-    reader->line++;
-    while (line.len > 0 && (line.data[0] == ' ' || line.data[0] == '\t'))
-        line = slice_skip(line, 1);
-    if (line.len > 0 && line.data[line.len - 1] == '\r')
-        line.len--;
-    return line;
+    if (is_section && slice_find(line, ']') + 1 < line.len)
+        return "there is text after the section's name; move it to a line of its own";
+    return is_section && line.len > SECTION_LINE_MAX ? "the line is too long" : NULL;
 }
 
 /* Implements fgets for inih. An invalid line is recorded as an error and passed to inih as an empty line. */
@@ -86,7 +78,8 @@ static char *next_line(char *out, int capacity, void *stream)
     struct reader *reader = stream;
     if (reader->rest.len == 0 || reader->error_line != 0)
         return NULL;
-    struct slice line = read_line(reader);
+    struct slice line = split_trim(slice_cut(&reader->rest, '\n'));
+    reader->line++;
     const char *problem = validate_line(line, (size_t)capacity);
     if (problem != NULL) {
         fail_at(reader, reader->line, LAPSE_FAILED_PRECONDITION, problem);
@@ -98,6 +91,12 @@ static char *next_line(char *out, int capacity, void *stream)
     return out;
 }
 
+/* Skips the spaces that inih does not recognize, such as no-break spaces. The line's end is already trimmed. */
+static const char *skip_padding(const char *value)
+{
+    return (const char *)split_trim(slice_str(value)).data;
+}
+
 /* The handler that inih calls for each setting. Returns 0 after an error. */
 static int on_value(void *arg, const char *section, const char *key, const char *value)
 {
@@ -105,7 +104,9 @@ static int on_value(void *arg, const char *section, const char *key, const char 
     struct lapse_error inner;
     if (reader->error_line != 0)
         return 0;
-    const lapse_result result = reader->setting(reader->arg, section, key, value, reader->line, &inner);
+    char name[SECTION_LINE_MAX];
+    CHECK(slice_to_cstr(split_trim(slice_str(section)), name, sizeof name));
+    const lapse_result result = reader->setting(reader->arg, name, key, skip_padding(value), reader->line, &inner);
     if (!lapse_is_ok(result))
         fail_at(reader, reader->line, result.code == LAPSE_UNAVAILABLE ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
                 inner.message);
@@ -120,7 +121,7 @@ lapse_result ini_read(const char *file, ini_setting_cb setting, void *arg, struc
     buf_init(&text, LIMIT_CONFIG_FILE + 1);
     lapse_result result = read_text(file, &text, error);
     if (lapse_is_ok(result)) {
-        reader.rest = bom_skip(buf_slice(&text));
+        reader.rest = buf_slice(&text);
 #ifdef LAPSE_INIH_TUNABLE
         ini_max_line = LIMIT_CONFIG_LINE;
 #endif

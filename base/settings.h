@@ -36,6 +36,7 @@ struct setting {
     bool live;           /* A reload applies the setting. Other settings require a restart. */
     bool repeats;        /* The key may occur repeatedly, and each occurrence adds an item. */
     bool is_stable;      /* `lapsed --help` marks the setting as stable (docs/reference/compatibility.md). */
+    bool is_sql;         /* The value may start with a quoted SQL identifier. Other quoted values are rejected. */
 };
 
 #define SETTING_MEMBER(type, member) offsetof(type, member), sizeof(((type *)NULL)->member)
@@ -104,7 +105,6 @@ struct settings_part {
     /* Finds the item of `config` with this name, or adds one with default values. `line` is the current line of the
      * file. */
     lapse_result (*get)(void *config, const char *name, uint32_t line, void **item, struct lapse_error *error);
-    bool last_counts; /* A setting may occur more than once, and the last value is used. */
 };
 
 /* Reads a file that consists of `n` parts. The caller sets the defaults beforehand. Returns FAILED_PRECONDITION with

@@ -2,6 +2,7 @@
 net_deps = [base_dep, uv_dep, ssl_dep, nghttp2_dep]
 net_lib = static_library('lapse-net',
   files(
+    'endpoint_list.c',
     'host_port.c',
     'listen.c',
     'peer_network.c',

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "bench/lapse/cluster_internal.h"
 #include "client/lib/link.h"
+#include "net/endpoint_list.h"
 #include "net/pki/pki.h"
 
 #define ARGS_MAX 64
@@ -249,15 +250,11 @@ static lapse_result endpoint_add(struct cluster *cluster, struct slice text, str
 /* Parses --metrics, which has the same order as the endpoints. */
 static lapse_result metrics_given(struct cluster *cluster, const char *list, struct lapse_error *error)
 {
-    char text[SYSTEM_NODES_MAX * sizeof cluster->http[0].text], *rest = text;
-    const char *one;
-    uint32_t n = 0;
-    if (!slice_to_cstr(slice_str(list), text, sizeof text))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--metrics is too long");
-    lapse_result result = lapse_ok();
-    for (; lapse_is_ok(result) && (one = strsep(&rest, ",")) != NULL && n < cluster->system.n_nodes; n++)
-        result = socket_target_parse(one, NULL, &cluster->http[n], error);
-    if (lapse_is_ok(result) && (n != cluster->system.n_nodes || one != NULL))
+    struct endpoint_list addresses;
+    lapse_result result = endpoint_list_parse(list, &addresses, error);
+    for (uint32_t i = 0; i < addresses.n && i < cluster->system.n_nodes && lapse_is_ok(result); i++)
+        result = socket_target_parse(addresses.items[i], NULL, &cluster->http[i], error);
+    if (lapse_is_ok(result) && addresses.n != cluster->system.n_nodes)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "--metrics needs one address for each of --endpoints, in the same order");
     return result;
@@ -266,18 +263,15 @@ static lapse_result metrics_given(struct cluster *cluster, const char *list, str
 lapse_result cluster_nodes_given(struct cluster *cluster, const struct system_options *options,
                                  struct lapse_error *error)
 {
-    lapse_result result = lapse_ok();
-    const char *at = options->endpoints;
+    struct endpoint_list endpoints;
     if (options->credentials == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "--endpoints needs --credentials: create that directory with \"lapse-bench setup\"");
     if (!slice_to_cstr(slice_str(options->credentials), cluster->pki, sizeof cluster->pki - 32))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the path of the credentials is too long");
-    while (lapse_is_ok(result) && *at != '\0') {
-        size_t len = strcspn(at, ",");
-        result = endpoint_add(cluster, slice_of(at, len), error);
-        at += len + (at[len] == ',');
-    }
+    lapse_result result = endpoint_list_parse(options->endpoints, &endpoints, error);
+    for (uint32_t i = 0; i < endpoints.n && lapse_is_ok(result); i++)
+        result = endpoint_add(cluster, slice_str(endpoints.items[i]), error);
     if (lapse_is_ok(result) && options->metrics != NULL)
         result = metrics_given(cluster, options->metrics, error);
     format_checked(cluster->system.flags, sizeof cluster->system.flags, "a running cluster at %.400s",

@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "bench/relay/relay.h"
+#include "net/endpoint_list.h"
 
 #define TIMEOUT_MS 60000
 #define POLL_MS 10
@@ -75,19 +76,15 @@ static lapse_result start_relay(struct peer *peer, struct lapse_error *error)
 
 static lapse_result parse_endpoints(struct peer *peer, const char *endpoints, struct lapse_error *error)
 {
-    uint32_t n = 0;
-    while (*endpoints != '\0') {
-        size_t len = strcspn(endpoints, ",");
-        if (n == SYSTEM_NODES_MAX || !slice_to_cstr(slice_of(endpoints, len), peer->address[n], PEER_ADDRESS_SIZE) ||
-            strchr(peer->address[n], ':') == NULL)
-            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                              "invalid --endpoints: expected at most %d addresses of the form HOST:PORT",
-                              SYSTEM_NODES_MAX);
-        n++;
-        endpoints += len + (endpoints[len] == ',');
-    }
-    peer->system.n_nodes = n;
-    return n > 0 ? lapse_ok() : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--endpoints contains no address");
+    struct endpoint_list list;
+    bool is_valid = lapse_is_ok(endpoint_list_parse(endpoints, &list, NULL)) && list.n <= SYSTEM_NODES_MAX;
+    for (uint32_t i = 0; i < list.n && is_valid; i++)
+        is_valid = slice_to_cstr(slice_str(list.items[i]), peer->address[i], PEER_ADDRESS_SIZE);
+    if (!is_valid)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "invalid --endpoints: expected at most %d addresses of the form HOST:PORT", SYSTEM_NODES_MAX);
+    peer->system.n_nodes = list.n;
+    return lapse_ok();
 }
 
 lapse_result peer_begin(struct peer *peer, const struct system_kind *kind, const struct system_options *options,

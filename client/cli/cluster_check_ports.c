@@ -18,6 +18,7 @@
 #include "client/cli/output.h"
 #include "client/cli/policy/yaml_tree.h"
 #include "client/lib/api.h"
+#include "net/endpoint_list.h"
 #include "net/http_client.h"
 
 #define URL_SIZE 400
@@ -44,10 +45,10 @@ bool cluster_check_port_is_open(const struct cluster_check *check, const char *a
 /* --- Logins ------------------------------------------------------------------------------------------------------- */
 
 /* Returns the first closed endpoint among those to which the login port directs users, or NULL. */
-static const char *closed_endpoint(const struct cluster_check *check, char *endpoints)
+static const char *closed_endpoint(const struct cluster_check *check, const struct endpoint_list *endpoints)
 {
-    char *rest = NULL;
-    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest)) {
+    for (uint32_t k = 0; k < endpoints->n; k++) {
+        const char *one = endpoints->items[k];
         bool was_tried = false;
         for (size_t i = 0; i < check->n_nodes; i++)
             was_tried = was_tried || strcmp(check->nodes[i].endpoint, one) == 0;
@@ -83,9 +84,14 @@ void cluster_check_login_port(struct cluster_check *check, const char *address)
         return;
     }
     const char *named = json_string_value(json_object_get(response, "endpoints"));
-    char *endpoints = mem_strdup(named == NULL ? "" : named);
-    const char *closed = closed_endpoint(check, endpoints);
-    if (closed != NULL)
+    struct endpoint_list endpoints = {0};
+    const bool is_valid =
+        named == NULL || *named == '\0' || lapse_is_ok(endpoint_list_parse(named, &endpoints, &error));
+    const char *closed = closed_endpoint(check, &endpoints);
+    if (!is_valid)
+        cluster_check_report(check, CLUSTER_CHECK_FAILED, "Correct login.endpoints in lapsed.conf.", "%s",
+                             error.message);
+    else if (closed != NULL)
         cluster_check_report(check, CLUSTER_CHECK_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
                              "directs users to %s, but that port is closed", closed);
     else if (json_array_size(json_object_get(response, "issuers")) == 0)
@@ -94,7 +100,6 @@ void cluster_check_login_port(struct cluster_check *check, const char *address)
     else
         cluster_check_report(check, CLUSTER_CHECK_OK, NULL, "responds, with a certificate from %s",
                              is_own ? "the cluster's CA" : "a CA that this machine trusts");
-    free(endpoints);
     json_decref(response);
 }
 

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/escaped_output.h"
 #include "client/rpc.h"
+#include "net/endpoint_list.h"
 
 /* Timeout for testing an issuer at one node. It is longer than the node's default timeout for the identity provider. */
 #define TRY_MS 12000
@@ -35,11 +36,11 @@ static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try
 lapse_result issuer_try_everywhere(struct cli *cli, const struct lapse_issuer *issuer, struct lapse_error *error)
 {
     const struct lapse_try_issuer_args args = {.issuer = *issuer};
-    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
+    struct endpoint_list seeds;
+    cli_list_seeds(cli, &seeds);
     bool ok = true;
-    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest))
-        ok = try_at(cli, one, &args) && ok;
-    free(endpoints);
+    for (uint32_t i = 0; i < seeds.n; i++)
+        ok = try_at(cli, seeds.items[i], &args) && ok;
     return ok ? lapse_ok()
               : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                            "the issuer was not applied, because logins through it would fail on that node. Fix the "

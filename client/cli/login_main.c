@@ -7,8 +7,10 @@
 
 #include "base/crash.h"
 #include "base/replace_file.h"
+#include "base/secret.h"
 #include "base/sha256.h"
 #include "base/shell.h"
+#include "base/split.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/cli/output.h"
@@ -61,18 +63,10 @@ static lapse_result read_token(const struct cli *cli, char **token, struct lapse
     static char text[24 * 1024];
     if (path == NULL)
         return lapse_ok();
-    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-    size_t len = file == NULL ? 0 : fread(text, 1, sizeof text - 1, file);
-    if (file != NULL && file != stdin)
-        (void)fclose(file);
-    while (len > 0 && strchr("\r\n ", text[len - 1]) != NULL)
-        len--;
-    text[len] = '\0';
-    if (len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read a token from %s: the file is empty or unreadable",
-                          path);
-    *token = text;
-    return lapse_ok();
+    const lapse_result result = secret_read_path(path, text, sizeof text, error);
+    if (lapse_is_ok(result))
+        *token = text;
+    return result;
 }
 
 static lapse_result store_profile(struct cli *cli, const char *name, const char *address, const char *directory,
@@ -213,8 +207,9 @@ static lapse_result append_address(struct slice text, char address[ADDRESSES_SIZ
 static lapse_result parse_addresses(const char *list, char addresses[ADDRESSES_SIZE], struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    for (const char *at = list; *(at += strspn(at, ", ")) != '\0' && lapse_is_ok(result); at += strcspn(at, ", "))
-        result = append_address(slice_of(at, strcspn(at, ", ")), addresses, error);
+    for (struct slice rest = slice_str(list), item; lapse_is_ok(result) && split_next(&rest, ',', &item);)
+        if (item.len > 0)
+            result = append_address(item, addresses, error);
     return result;
 }
 

@@ -36,6 +36,7 @@ subdir('plan')
 cli_sources = [
   files(
     'access.c',
+    'account_ids.c',
     'restore_events.c',
     'restore_lineage.c',
     'restore_replay.c',
@@ -60,6 +61,7 @@ cli_sources = [
     'remaining.c',
     'run.c',
     'side_effects.c',
+    'spellings.c',
     'supervision.c',
     'commands/cmd_scim.c',
     'commands/cmd_account.c',
@@ -129,6 +131,7 @@ cli_sources = [
     'policy/policy_losses.c',
     'policy/policy_test.c',
     'policy/policy_yaml.c',
+    'policy/written_name.c',
     'policy/yaml_put.c',
     'policy/yaml_decode.c',
     'policy/yaml_tree.c',

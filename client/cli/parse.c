@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/shell.h"
+#include "base/split.h"
 #include "base/suggest.h"
 
 #define WORDS_MAX 3
@@ -297,13 +298,12 @@ size_t cli_list(const struct cli *cli, const char *name, char ***values)
     for (int i = 0; i < cli->flags.n_values; i++) {
         if (strcmp(cli->flags.values[i].flag->name, name) != 0)
             continue;
-        for (const char *at = cli->flags.values[i].text; *at != '\0';) {
-            size_t len = strcspn(at, ",");
+        for (struct slice rest = slice_str(cli->flags.values[i].text), item; split_next(&rest, ',', &item);) {
+            if (item.len == 0 && rest.data == NULL)
+                break; /* The list ends with a comma. */
             *values = mem_realloc(*values, (n + 1) * sizeof **values);
-            (*values)[n] = mem_calloc(len + 1, 1);
-            memcpy((*values)[n++], at, len);
-            at += len;
-            at += *at == ',';
+            (*values)[n] = mem_calloc(item.len + 1, 1);
+            memcpy((*values)[n++], item.data, item.len);
         }
     }
     return n;

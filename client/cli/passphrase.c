@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/secret.h"
 #include "net/pki/pki_file.h"
 
 #define PASSPHRASE_MIN 12
@@ -16,9 +17,20 @@ lapse_result cli_passphrase(const struct cli *cli, bool is_new, const char **pas
     if (*passphrase == NULL && EVP_read_pw_string(line, sizeof line - 1, "Passphrase for the new key: ", 1) != 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the passphrase is empty, or the two entries differ; try again");
-    if (strlen(line) < PASSPHRASE_MIN)
+    if (strlen(line) == sizeof line - 1)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the passphrase is too long: use at most %zu bytes",
+                          sizeof line - 2);
+    const char *source = *passphrase == NULL ? "the passphrase" : "the first line of the passphrase file";
+    struct slice secret = slice_of(line, 0);
+    if (*line != '\0' && !lapse_is_ok(secret_parse(slice_str(line), source, &secret, NULL)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "%s is blank, contains a control character or is not UTF-8; use printable UTF-8 text",
+                          source);
+    if (secret.len < PASSPHRASE_MIN)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the passphrase is too short: use at least %d characters",
                           PASSPHRASE_MIN);
+    memmove(line, secret.data, secret.len);
+    line[secret.len] = '\0';
     *passphrase = line;
     return lapse_ok();
 }

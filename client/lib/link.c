@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/rpc.h"
+#include "net/endpoint_list.h"
 #include "net/host_port.h"
 #include "net/resolver.h"
 #include "net/tls/pem_file.h"
@@ -34,15 +35,16 @@ static void dial_next_endpoint(struct client_link *link);
 
 /* --- Endpoints ---------------------------------------------------------------------------------------------------- */
 
+_Static_assert(ENDPOINT_SIZE == LINK_ENDPOINT_SIZE && ENDPOINT_LIST_MAX == LINK_ENDPOINTS_MAX, "a list fits a link");
+
 lapse_result link_endpoint_parse(struct slice text, char host[LINK_ENDPOINT_SIZE], uint16_t *port,
                                  struct lapse_error *error)
 {
+    const lapse_result result = endpoint_validate(text, error);
+    if (!lapse_is_ok(result))
+        return result;
     const struct host_port_parts parts = host_port_split(text);
-    if (parts.port <= 0 || parts.host.len == 0 || !slice_to_cstr(parts.host, host, LINK_ENDPOINT_SIZE) ||
-        strpbrk(host, parts.has_brackets ? " [" : " [:") != NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "endpoint \"%.*s\" is not host:port, for example 127.0.0.1:7400 or [::1]:7400", (int)text.len,
-                          text.len == 0 ? "" : (const char *)text.data);
+    CHECK(slice_to_cstr(parts.host, host, LINK_ENDPOINT_SIZE));
     *port = (uint16_t)parts.port;
     return lapse_ok();
 }
@@ -50,15 +52,10 @@ lapse_result link_endpoint_parse(struct slice text, char host[LINK_ENDPOINT_SIZE
 lapse_result link_endpoint_add(struct client_link *link, struct slice text, bool is_seed, struct lapse_error *error)
 {
     struct link_endpoint parsed = {.references = 1, .is_seed = is_seed, .is_fallback = !is_seed};
-    if (is_seed && link->n_seeds == LINK_ENDPOINTS_MAX)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d endpoints are configured; list fewer nodes",
-                          LINK_ENDPOINTS_MAX);
     lapse_result result = link_endpoint_parse(text, parsed.host, &parsed.port, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!slice_to_cstr(text, parsed.text, sizeof parsed.text))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "an endpoint is longer than %d characters",
-                          LINK_ENDPOINT_SIZE - 1);
+    CHECK(slice_to_cstr(text, parsed.text, sizeof parsed.text));
     /* Resolve the name now, so that a failover does not wait for DNS. */
     resolver_prefetch(parsed.host, RESOLVER_CLUSTER);
     /* The random order spreads clients over equally near nodes, both at startup and when their node fails. */
@@ -78,24 +75,13 @@ bool endpoint_is_better(const struct link_endpoint *endpoint, const struct link_
     return endpoint->trip_us != 0 && (than->trip_us == 0 || 2 * endpoint->trip_us < than->trip_us);
 }
 
-static lapse_result endpoints_parse(struct client_link *link, const char *list, struct lapse_error *error)
+static lapse_result endpoints_parse(struct client_link *link, const char *text, struct lapse_error *error)
 {
-    if (list == NULL || *list == '\0')
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "no endpoints given: name at least one node as host:port");
-    for (const char *at = list;; at++) {
-        while (*at == ' ')
-            at++;
-        size_t len = strcspn(at, ",");
-        size_t trimmed = len;
-        while (trimmed > 0 && at[trimmed - 1] == ' ')
-            trimmed--;
-        lapse_result result = link_endpoint_add(link, slice_of(at, trimmed), true, error);
-        if (!lapse_is_ok(result))
-            return result;
-        at += len;
-        if (*at == '\0')
-            return result;
-    }
+    struct endpoint_list list;
+    lapse_result result = endpoint_list_parse(text, &list, error);
+    for (uint32_t i = 0; i < list.n && lapse_is_ok(result); i++)
+        result = link_endpoint_add(link, slice_str(list.items[i]), true, error);
+    return result;
 }
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */

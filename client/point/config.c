@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "net/endpoint_list.h"
 #include "net/host_port.h"
 #include "proto/command/exposure.h"
 #include "proto/grant/grant.h"
@@ -77,7 +78,8 @@ static const char *const stale_words[] = {
 
 const struct setting point_settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct point_config, name)
-    {"cluster", "endpoints", setting_text, MEMBER(endpoints), .example = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420",
+    {"cluster", "endpoints", setting_endpoints, MEMBER(endpoints),
+     .example = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420",
      .help = "Comma-separated addresses of cluster nodes, as HOST:PORT"},
     {"cluster", "discover-endpoints", setting_switch, MEMBER(discover_endpoints), .fallback = "yes",
      .help = "Whether to also connect to the addresses that the cluster's nodes advertise"},

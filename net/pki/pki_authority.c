@@ -56,7 +56,7 @@ lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, co
     if (!lapse_is_ok(certificate_file_read_first(certificate, CERTIFICATE_FILE_CAS, &authority->certificate, &cause)))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", cause.message);
     BIO *bio = BIO_new_file(key, "r");
-    authority->key = bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)passphrase);
+    authority->key = bio == NULL ? NULL : pki_key_read(bio, passphrase);
     BIO_free(bio);
     return check_authority(kind, authority, error);
 }

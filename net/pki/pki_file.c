@@ -11,7 +11,9 @@
 #include <openssl/pem.h>
 #include <openssl/pkcs12.h>
 
+#include "base/check.h"
 #include "base/replace_file.h"
+#include "base/split.h"
 #include "net/tls/certificate_file.h"
 #include "net/tls/pem_file.h"
 
@@ -20,6 +22,8 @@
 #define SCRYPT_N 16384
 #define SCRYPT_R 8
 #define SCRYPT_P 5
+/* Maximum size of the file of a private key, which may also contain certificates. */
+#define PKI_KEY_FILE_MAX ((size_t)1 << 20)
 
 lapse_result pki_failed(struct lapse_error *error, const char *what)
 {
@@ -112,6 +116,56 @@ lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphra
         result = pki_file_create(path, 0600, bio, error);
     BIO_free(bio);
     return result;
+}
+
+/* The passphrase for the attempts to decrypt a key. */
+struct attempt {
+    const char *passphrase; /* NULL until the user has typed it. */
+    char typed[PEM_BUFSIZE];
+    bool is_trimmed;
+};
+
+static int supply_passphrase(char *buffer, int size, int writing, void *arg)
+{
+    struct attempt *attempt = arg;
+    if (attempt->passphrase == NULL && PEM_def_callback(attempt->typed, sizeof attempt->typed - 1, writing, NULL) < 0)
+        return -1;
+    if (attempt->passphrase == NULL)
+        attempt->passphrase = attempt->typed;
+    const struct slice written = slice_str(attempt->passphrase);
+    const struct slice passphrase = attempt->is_trimmed ? split_trim(written) : written;
+    if (passphrase.len > (size_t)size)
+        return -1;
+    memcpy(buffer, passphrase.data, passphrase.len);
+    return (int)passphrase.len;
+}
+
+static EVP_PKEY *decrypt_key(const struct buf *pem, struct attempt *attempt)
+{
+    BIO *bio = pem_bio(pem);
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(bio, NULL, supply_passphrase, attempt);
+    BIO_free(bio);
+    return key;
+}
+
+EVP_PKEY *pki_key_read(BIO *file, const char *passphrase)
+{
+    struct attempt attempt = {.passphrase = passphrase, .is_trimmed = true};
+    struct buf pem;
+    buf_init(&pem, PKI_KEY_FILE_MAX);
+    CHECK(lapse_is_ok(buf_reserve(&pem, pem.max)));
+    for (size_t n = 0; pem.len < pem.max && BIO_read_ex(file, pem.data + pem.len, pem.max - pem.len, &n) == 1;)
+        pem.len += n;
+    EVP_PKEY *key = decrypt_key(&pem, &attempt);
+    const struct slice written = slice_str(attempt.passphrase);
+    /* OpenSSL's commands, and 1.0.0-rc.4 and earlier, encrypt with the whole line, including a carriage return. */
+    attempt.is_trimmed = false;
+    if (key == NULL && split_trim(written).len < written.len)
+        key = decrypt_key(&pem, &attempt);
+    OPENSSL_cleanse(attempt.typed, sizeof attempt.typed);
+    buf_wipe(&pem);
+    ERR_clear_error();
+    return key;
 }
 
 lapse_result pki_read_passphrase(const char *path, char line[PEM_BUFSIZE], const char **passphrase,

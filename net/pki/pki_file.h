@@ -23,12 +23,15 @@ lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lap
 /* Atomically creates or replaces a file that all users may read. If `path` is a symbolic link, its target is replaced,
  * because that is the file that other readers use. Returns INTERNAL on an I/O error. */
 lapse_result pki_file_replace(const char *path, BIO *bio, struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes the CAs that can issue server certificates from DIR/ca.pem to DIR/server-ca.crt. No certificate that `lapse pki`
- * issues has that suffix. Returns INTERNAL on an I/O error. */
+/* Writes the CAs that can issue server certificates from DIR/ca.pem to DIR/server-ca.crt. No certificate that
+ * `lapse pki` issues has that suffix. Returns INTERNAL on an I/O error. */
 lapse_result pki_file_write_server_cas(const char *dir, struct lapse_error *error) LAPSE_MUST_USE;
 /* Like pki_file_create, but writes a private key with mode 0600. The key is encrypted unless `passphrase` is NULL. */
 lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphrase,
                            struct lapse_error *error) LAPSE_MUST_USE;
+/* Reads a private key in PEM format, which the caller frees. An encrypted key opens with `passphrase`, trimmed
+ * (base/split.h) or as it is. If `passphrase` is NULL, OpenSSL prompts for it. Returns NULL on any failure. */
+EVP_PKEY *pki_key_read(BIO *file, const char *passphrase);
 /* Reads the first line of the file `path`, or of $LAPSE_PASSPHRASE_FILE if `path` is NULL, and points `*passphrase` at
  * `line`. Sets it to NULL if neither names a file. Returns INVALID_ARGUMENT if the file cannot be opened. */
 lapse_result pki_read_passphrase(const char *path, char line[PEM_BUFSIZE], const char **passphrase,

@@ -58,10 +58,8 @@ lapse_result recovery_key_make(const char *dir, const char *passphrase, struct l
     return result;
 }
 
-typedef EVP_PKEY *(*pem_reader)(BIO *bio, EVP_PKEY **key, pem_password_cb *get_passphrase, void *arg);
-
-static lapse_result read_key(const char *path, pem_reader read, const char *kind, const char *passphrase,
-                             EVP_PKEY **out, struct lapse_error *error)
+static lapse_result read_key(const char *path, bool is_private, const char *passphrase, EVP_PKEY **out,
+                             struct lapse_error *error)
 {
     errno = 0;
     BIO *file = BIO_new_file(path, "r");
@@ -69,7 +67,7 @@ static lapse_result read_key(const char *path, pem_reader read, const char *kind
         ERR_clear_error();
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot read %s: %s", path, strerror(errno));
     }
-    EVP_PKEY *key = read(file, NULL, NULL, (void *)passphrase);
+    EVP_PKEY *key = is_private ? pki_key_read(file, passphrase) : PEM_read_bio_PUBKEY(file, NULL, NULL, NULL);
     BIO_free(file);
     ERR_clear_error();
     if (key == NULL || EVP_PKEY_get_id(key) != EVP_PKEY_ED25519) {
@@ -77,7 +75,7 @@ static lapse_result read_key(const char *path, pem_reader read, const char *kind
         return lapse_fail(
             error, LAPSE_FAILED_PRECONDITION,
             "%s is not a %s recovery key, or its passphrase is wrong; use a file that `lapse pki recovery-key` created",
-            path, kind);
+            path, is_private ? "private" : "public");
     }
     *out = key;
     return lapse_ok();
@@ -87,7 +85,7 @@ lapse_result recovery_key_read_public(const char *path, uint8_t out[RECOVERY_KEY
 {
     EVP_PKEY *key = NULL;
     size_t len = RECOVERY_KEY_BYTES;
-    lapse_result result = read_key(path, PEM_read_bio_PUBKEY, "public", NULL, &key, error);
+    lapse_result result = read_key(path, false, NULL, &key, error);
     if (!lapse_is_ok(result))
         return result;
     CHECK(EVP_PKEY_get_raw_public_key(key, out, &len) == 1 && len == RECOVERY_KEY_BYTES);
@@ -120,7 +118,7 @@ lapse_result epoch_sign(const struct epoch_statement *statement, const char *key
     if (len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "invalid cluster name: it is longer than %d bytes or contains a newline", LIMIT_CLUSTER);
-    lapse_result result = read_key(key_path, PEM_read_bio_PrivateKey, "private", passphrase, &key, error);
+    lapse_result result = read_key(key_path, true, passphrase, &key, error);
     if (!lapse_is_ok(result))
         return result;
     EVP_MD_CTX *context = EVP_MD_CTX_new();

@@ -9,22 +9,19 @@
 
 #include "base/check.h"
 #include "base/private_file.h"
+#include "base/secret.h"
+#include "base/split.h"
+#include "base/time_parse.h"
 #include "net/tls/certificate_file.h"
 
 lapse_result setting_duration(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
-    char digits[16];
-    uint64_t number;
-    const char *unit = value + strspn(value, "0123456789");
-    uint64_t scale = strcmp(unit, "s") == 0   ? 1000
-                     : strcmp(unit, "m") == 0 ? 60000
-                     : strcmp(unit, "h") == 0 ? 3600000
-                                              : 0;
-    if (scale == 0 || !slice_to_cstr(slice_of(value, (size_t)(unit - value)), digits, sizeof digits) ||
-        !setting_take_number(digits, 1, setting->max / scale, &number))
+    int64_t ms = 0;
+    if (!time_parse_duration(value, &ms) || ms < 1000 || (uint64_t)ms > setting->max)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "expected a number with the unit s, m or h, at most %" PRIu64 "s", setting->max / 1000);
-    *(int64_t *)setting_member(setting, config) = (int64_t)(number * scale);
+                          "expected a duration such as 30s or 1h30m, at least 1s and at most %" PRIu64 "s",
+                          setting->max / 1000);
+    *(int64_t *)setting_member(setting, config) = ms;
     return lapse_ok();
 }
 
@@ -45,19 +42,47 @@ lapse_result private_file_open(const char *file, FILE **stream, struct lapse_err
     return lapse_ok();
 }
 
+lapse_result setting_secret_file(const struct setting *setting, const char *value, void *config,
+                                 struct lapse_error *error)
+{
+    FILE *stream = NULL;
+    lapse_result result = private_file_open(value, &stream, error);
+    if (!lapse_is_ok(result))
+        return result;
+    result = secret_read(fileno(stream), value, setting_member(setting, config), setting->size, error);
+    (void)fclose(stream);
+    return result;
+}
+
+/* Returns true if `content` is a key of arbitrary bytes. Text in UTF-16 is not such a key, but a mistake. */
+static bool is_binary_key(struct slice content)
+{
+    struct slice line;
+    if (slice_starts_with(content, slice_str("\xFF\xFE")) || slice_starts_with(content, slice_str("\xFE\xFF")))
+        return false;
+    while (split_next(&content, '\n', &line))
+        if (!slice_is_text(line, false))
+            return true;
+    return false;
+}
+
 lapse_result private_file_read(const char *file, uint8_t *bytes, size_t size, size_t *len, struct lapse_error *error)
 {
     FILE *stream = NULL;
+    struct slice key = slice_of(bytes, 0);
     lapse_result result = private_file_open(file, &stream, error);
     if (!lapse_is_ok(result))
         return result;
-    *len = fread(bytes, 1, size, stream);
-    bool whole = *len < size;
+    result = secret_read_bytes(fileno(stream), file, bytes, size, &key.len, error);
     (void)fclose(stream);
-    while (*len > 0 && (bytes[*len - 1] == '\n' || bytes[*len - 1] == '\r'))
-        --*len;
-    return whole ? lapse_ok()
-                 : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is longer than %zu bytes", file, size - 1);
+    while (key.len > 0 && (bytes[key.len - 1] == '\n' || bytes[key.len - 1] == '\r'))
+        key.len--;
+    if (lapse_is_ok(result) && !is_binary_key(key))
+        result = secret_parse(key, file, &key, error);
+    memmove(bytes, key.data, key.len);
+    explicit_bzero(bytes + key.len, size - key.len);
+    *len = key.len;
+    return result;
 }
 
 lapse_result setting_ca_file(const struct setting *setting, const char *value, void *config, struct lapse_error *error)

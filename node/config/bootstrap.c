@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/split.h"
 #include "net/tls/tls.h"
 #include "proto/policy/policy.h"
 #include "raft/log/log.h"
@@ -112,16 +113,13 @@ static lapse_result add_member(struct cluster_plan *plan, const struct cluster_m
 
 lapse_result cluster_members_parse(const char *members, struct cluster_plan *plan, struct lapse_error *error)
 {
-    char copy[LIMIT_PEERS * 2 * HOST_PORT_SIZE];
+    char copy[2 * HOST_PORT_SIZE];
     plan->n_members = 0;
-    if (!slice_to_cstr(slice_str(members), copy, sizeof copy))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--members: the list is too long");
-    for (char *at = copy, *next; at != NULL; at = next) {
+    for (struct slice rest = slice_str(members), item; split_next(&rest, ',', &item);) {
         struct cluster_member member;
-        next = strchr(at, ',');
-        if (next != NULL)
-            *next++ = '\0';
-        lapse_result result = parse_member(at, &member, error);
+        if (!slice_to_cstr(item, copy, sizeof copy))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--members: the list is too long");
+        lapse_result result = parse_member(copy, &member, error);
         if (lapse_is_ok(result))
             result = add_member(plan, &member, error);
         if (!lapse_is_ok(result))

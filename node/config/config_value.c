@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "net/endpoint_list.h"
 #include "proto/grant/grant.h"
 
 void setting_flag(const struct setting *setting, char name[SETTING_NAME_SIZE])
@@ -65,7 +66,7 @@ void setting_format(const struct setting *setting, const struct config *config, 
                             : setting->size == sizeof(uint64_t) ? *(const uint64_t *)member
                                                                 : *(const uint32_t *)member;
     value[0] = '\0';
-    if (setting->parse == setting_text || setting->parse == setting_principals)
+    if (setting->parse == setting_text || setting->parse == setting_principals || setting->parse == setting_endpoints)
         memcpy(value, member, setting->size);
     else if (setting->parse == setting_switch)
         (void)snprintf(value, SETTING_VALUE_SIZE, "%s", *(const bool *)member ? "yes" : "no");

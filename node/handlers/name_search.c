@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/split.h"
 #include "base/suggest.h"
 #include "node/handlers/handlers_internal.h"
 #include "proto/api/codec.h"
@@ -28,12 +29,12 @@ struct search {
     uint32_t n_near;
 };
 
-/* Returns whether the stored name `stored` matches the name that is searched for. `stored` may be a principal pattern,
- * which does not count as a match for each name that it covers. */
+/* Returns whether the stored name `stored` matches the name that is searched for. `stored` may be a subtree or a
+ * principal pattern, which does not count as a match for each name that it covers. */
 static bool is_match(const struct search *search, struct slice stored)
 {
     if (search->kind == LOCK_RESOURCE)
-        return resource_overlaps(search->name, stored);
+        return resource_covers(search->name, stored);
     return principal_matches(search->name, stored);
 }
 
@@ -60,9 +61,13 @@ static void visit_name(void *arg, struct slice stored)
     struct suggestion suggestion = {.typed = search->typed};
     char name[LIMIT_PRINCIPAL + 1];
     search->known = search->known || is_match(search, stored);
-    if (search->known || !slice_to_cstr(stored, name, sizeof name) || stored.data[stored.len - 1] == '*')
+    const bool is_comparable =
+        !pattern_is_prefix(stored) || (search->kind == LOCK_RESOURCE && pattern_is_prefix(search->name));
+    if (search->known || !is_comparable || !slice_to_cstr(stored, name, sizeof name))
         return;
     suggest_offer(&suggestion, name);
+    if (split_equal_loosely(stored, search->name))
+        suggestion.distance = 0; /* The names differ only in letter case. */
     if (suggest_name(&suggestion) != NULL)
         keep_near(search, name, suggestion.distance);
 }

@@ -114,23 +114,6 @@ static lapse_result read_secret(const struct setting *setting, const char *value
     return result;
 }
 
-static lapse_result read_authorization(const struct setting *setting, const char *value, void *config,
-                                       struct lapse_error *error)
-{
-    struct hook_options *hook = config;
-    (void)setting;
-    size_t len = 0;
-    lapse_result result =
-        private_file_read(value, (uint8_t *)hook->authorization, sizeof hook->authorization - 1, &len, error);
-    if (!lapse_is_ok(result))
-        return result;
-    hook->authorization[len] = '\0';
-    return len > 0 && slice_is_text(slice_of((const uint8_t *)hook->authorization, len), false)
-               ? lapse_ok()
-               : fail_with_hint("the file must contain the value of the Authorization header as one line of text",
-                                error);
-}
-
 static lapse_result read_signing_key(const struct setting *setting, const char *value, void *config,
                                      struct lapse_error *error)
 {
@@ -159,7 +142,7 @@ static const struct setting settings[] = {
     {NULL, "kind", setting_word, MEMBER(kind), .words = kinds},
     {NULL, "events", parse_events, MEMBER(types)},
     {NULL, "secret-file", read_secret, MEMBER(secret)},
-    {NULL, "authorization-file", read_authorization, MEMBER(authorization)},
+    {NULL, "authorization-file", setting_secret_file, MEMBER(authorization)},
     {NULL, "ca-file", setting_ca_file, MEMBER(ca_file)},
     {NULL, "timeout", setting_duration, MEMBER(timeout_ms), .max = TIMEOUT_MS_MAX},
     {NULL, "issuer", setting_text, MEMBER(issuer), .fallback = ""},

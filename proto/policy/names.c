@@ -1,6 +1,10 @@
 #include "proto/policy/names.h"
 
+#include <stdlib.h>
+
 #include "base/check.h"
+#include "base/split.h"
+#include "proto/grant/identifiers.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/principal.h"
 #include "proto/model.h"
@@ -327,6 +331,31 @@ static lapse_result canonicalize_items(struct command *command, struct naming *n
     return result;
 }
 
+/* Removes the spaces around a valid string. command_validate() reports an invalid one. */
+static void trim_printable(struct slice *text)
+{
+    if (lapse_is_ok(printable_validate(*text, SIZE_MAX, "", NULL)))
+        *text = split_trim(*text);
+}
+
+static int compare_labels(const void *a, const void *b)
+{
+    return slice_compare(((const struct grant_label *)a)->key, ((const struct grant_label *)b)->key);
+}
+
+/* Trims the strings by which a grant is later found and revoked. */
+static void trim_selectors(struct grant *terms)
+{
+    trim_printable(&terms->ticket);
+    if (terms->n_labels > LIMIT_LABELS)
+        return;
+    for (uint32_t i = 0; i < terms->n_labels; i++) {
+        trim_printable(&terms->labels[i].key);
+        trim_printable(&terms->labels[i].value);
+    }
+    qsort(terms->labels, terms->n_labels, sizeof terms->labels[0], compare_labels);
+}
+
 lapse_result command_canonical(struct command *command, struct slice own, struct arena *arena,
                                struct lapse_error *error)
 {
@@ -334,6 +363,7 @@ lapse_result command_canonical(struct command *command, struct slice own, struct
     struct names names = {.visit = canonicalize_name, .arg = &naming, .error = error, .result = lapse_ok()};
     switch (command->type) {
     case COMMAND_REQUEST:
+        trim_selectors(&command->request.terms);
         visit_name(&names, &command->request.terms.subject, "subject");
         visit_name(&names, &command->request.terms.binding.spiffe_id, "binding.spiffe_id");
         visit_name(&names, &command->request.terms.responsible, "responsible");

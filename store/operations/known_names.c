@@ -2,6 +2,7 @@
  * report that a name is unknown. */
 #include "base/check.h"
 #include "base/minmax.h"
+#include "proto/grant/catalog.h"
 #include "proto/policy/names.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_lookup.h"
@@ -124,12 +125,27 @@ static void visit_locked(const struct store *store, enum lock_kind kind, struct 
         visiting->visit(visiting->arg, locks_read(object).target);
 }
 
-/* A rule for all resources ("*") contributes no resource name. */
-static void visit_rule(void *arg, struct slice resource)
+/* Visits the resources that enforcement points report to serve. */
+static void visit_catalogs(const struct store *store, struct visiting *visiting)
 {
-    const struct visiting *visiting = arg;
-    if (!slice_equal(resource, slice_str("*")))
-        visiting->visit(visiting->arg, resource);
+    const struct object *object;
+    struct catalog catalog;
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_CATALOG, i)) != NULL; i++) {
+        CHECK(lapse_is_ok(catalog_decode(object->value, &catalog, NULL)));
+        for (uint32_t k = 0; k < catalog.n_entries; k++)
+            visiting->visit(visiting->arg, catalog.entries[k].resource);
+    }
+}
+
+/* A subtree is known if its root is locked, because the output of that lock suggests locking the subtree too. */
+static void visit_locked_root(const struct store *store, struct visiting *visiting)
+{
+    char buf[LOCK_NAME_SIZE];
+    const struct slice name = visiting->name;
+    if (name.len > 2 && pattern_is_prefix(name) &&
+        object_find(&store->objects, OBJECT_LOCK, lock_name(LOCK_RESOURCE, slice_of(name.data, name.len - 2), buf)) !=
+            NULL)
+        visiting->visit(visiting->arg, name);
 }
 
 static void visit_resources(const struct store *store, struct visiting *visiting)
@@ -142,7 +158,9 @@ static void visit_resources(const struct store *store, struct visiting *visiting
             visiting->visit(visiting->arg, store_string(store, record->resource));
         last = record->state != GRANT_NONE ? record->resource : last;
     }
-    policies_each_resource(store, visit_rule, visiting);
+    visit_locked_root(store, visiting);
+    visit_catalogs(store, visiting);
+    policies_each_resource(store, visiting->visit, visiting->arg);
 }
 
 /* The ID of an enforcement point stays reserved for its owner after its last instance has ended. */
@@ -162,7 +180,12 @@ static struct slice find_indexed_name(const struct store *store, int kind, struc
 {
     struct login login;
     if (kind == LOCK_RESOURCE) {
-        const struct index_list *list = index_next_in_scope(store, name, &(uint32_t){0});
+        /* Skip the subtrees above the name. There is at most one for each of its segments. */
+        const struct index_list *list;
+        uint32_t position = 0;
+        do
+            list = index_next_in_scope(store, name, &position);
+        while (list != NULL && !resource_covers(name, store_string(store, list->string)));
         return list == NULL ? (struct slice){0} : store_string(store, list->string);
     }
     const struct requester *requester = requesters_find(store, name);

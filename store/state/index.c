@@ -2,12 +2,25 @@
  * revision order. A list exists while it has members, and a hash table finds it by (kind, string). */
 
 #include "base/check.h"
+#include "base/split.h"
 #include "proto/grant/hash.h"
 #include "proto/grant/patterns.h"
 #include "store/state/internal.h"
 
+/* All spellings of a ticket have the same hash, so that index_find_ticket finds them in one chain. */
+static uint64_t hash_ticket(const struct store *store, struct slice ticket)
+{
+    uint8_t folded[LIMIT_TICKET];
+    size_t len = 0;
+    for (ticket = split_trim(ticket); len < ticket.len && len < sizeof folded; len++)
+        folded[len] = split_fold_case(ticket.data[len]);
+    return XXH3_64bits_withSeed(folded, len, store->seed);
+}
+
 static uint64_t hash_list(const struct store *store, uint32_t kind, string_id string)
 {
+    if (kind == INDEX_TICKET)
+        return hash_ticket(store, store_string(store, string));
     /* The kind and the string ID are small internal numbers that a caller cannot choose. */
     return XXH3_64bits_withSeed(&(uint32_t[]){kind, string}, 2 * sizeof(uint32_t), store->seed);
 }
@@ -214,6 +227,23 @@ const struct index_list *index_find(const struct store *store, enum index_kind k
     string_id string = strings_find(&store->strings, text);
     uint32_t item = string == 0 ? 0 : find_item(store, kind, string);
     return item == 0 ? NULL : list_at(store, item);
+}
+
+const struct index_list *index_find_ticket(const struct store *store, struct slice ticket, uint32_t *n_spellings)
+{
+    const struct index_list *oldest = NULL;
+    *n_spellings = 0;
+    for (uint32_t item = table_first(&store->lists, hash_ticket(store, ticket)); item != 0;
+         item = list_at(store, item)->next) {
+        const struct index_list *list = list_at(store, item);
+        if (list->kind != INDEX_TICKET || !split_equal_loosely(store_string(store, list->string), ticket))
+            continue;
+        ++*n_spellings;
+        if (oldest == NULL || index_order(store, INDEX_TICKET, list->string, list->head) <
+                                  index_order(store, INDEX_TICKET, oldest->string, oldest->head))
+            oldest = list;
+    }
+    return oldest;
 }
 
 struct index_list *index_subject_list(struct store *store, uint32_t slot)

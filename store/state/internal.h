@@ -240,6 +240,9 @@ void index_add_approval(struct store *store, uint32_t slot, uint32_t approval);
 void index_remove_all(struct store *store, uint32_t slot);
 /* Returns the list of grants that have this string in this field, or NULL if there are none. */
 const struct index_list *index_find(const struct store *store, enum index_kind kind, struct slice text);
+/* Counts the INDEX_TICKET lists whose string equals `ticket` apart from letter case and surrounding spaces. Returns the
+ * one with the oldest grant, or NULL if there is none. */
+const struct index_list *index_find_ticket(const struct store *store, struct slice ticket, uint32_t *n_spellings);
 /* Returns the INDEX_SUBJECT list that contains the grant. */
 struct index_list *index_subject_list(struct store *store, uint32_t slot);
 /* Returns the INDEX_POLICY list with the smallest name that is not less than `policy` or, if `behind` is true, greater

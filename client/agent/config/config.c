@@ -365,8 +365,8 @@ static lapse_result check_agent(const char *file, const struct agent_config *con
 lapse_result agent_config_load(const char *file, struct agent_config *config, struct lapse_error *error)
 {
     struct agent_config *loaded = mem_calloc(1, sizeof *loaded);
-    const struct settings_part parts[] = {
-        {settings(), loaded}, {agent_map_settings, loaded, .prefix = "map ", .get = get_map, .last_counts = true}};
+    const struct settings_part parts[] = {{settings(), loaded},
+                                          {agent_map_settings, loaded, .prefix = "map ", .get = get_map}};
     settings_set_defaults(settings(), loaded);
     lapse_result result = settings_read(file, parts, ARRAY_LEN(parts), error);
     if (lapse_is_ok(result))

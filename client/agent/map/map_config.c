@@ -16,14 +16,26 @@ static bool parse_method(struct slice text, bool any, char out[LIMIT_ACTION + 1]
     return text.len > 0 && agent_method_parse(text, out, LIMIT_ACTION + 1);
 }
 
+/* Returns true for a list of paths, for alternatives and for dot segments. No request matches them, so the requests
+ * that the map should protect would reach a later map. */
+static bool is_unmatchable_path(const char *path)
+{
+    static const char *const parts[] = {" /", ",/", "|", "/./", "/../"};
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+        if (strstr(path, parts[i]) != NULL)
+            return true;
+    return false;
+}
+
 static lapse_result set_path(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     struct agent_map *map = config;
     size_t len = strlen(value);
     const char *star = strchr(value, '*');
     bool tail = star == NULL || (star == value + len - 1 && len >= 2 && star[-1] == '/');
-    if (*value != '/' || !tail || strstr(value, "//") != NULL || strpbrk(value, "%;?#\\") != NULL ||
-        (len > 1 && value[len - 1] == '/') || !slice_to_cstr(slice_str(value + 1), map->path, sizeof map->path))
+    if (*value != '/' || !tail || is_unmatchable_path(value) || strstr(value, "//") != NULL ||
+        strpbrk(value, "%;?#\\") != NULL || (len > 1 && value[len - 1] == '/') ||
+        !slice_to_cstr(slice_str(value + 1), map->path, sizeof map->path))
         return setting_refuse(setting, value, error);
     map->has_path = true;
     return lapse_ok();
@@ -32,7 +44,10 @@ static lapse_result set_path(const struct setting *setting, const char *value, v
 static lapse_result set_host(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
     const char *name = strncmp(value, "*.", 2) == 0 ? value + 2 : value;
-    bool ok = *name != '\0' && strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-:") == strlen(name);
+    const char *colon = strchr(name, ':');
+    const bool has_port = colon != NULL && strchr(colon + 1, ':') == NULL; /* An IPv6 address has several colons. */
+    bool ok = *name != '\0' && strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-:") == strlen(name) && !has_port &&
+              *name != '.' && name[strlen(name) - 1] != '.';
     return ok ? setting_text(setting, value, config, error) : setting_refuse(setting, value, error);
 }
 
@@ -40,7 +55,8 @@ static lapse_result set_methods(const struct setting *setting, const char *value
                                 struct lapse_error *error)
 {
     struct agent_map *map = config;
-    (void)setting;
+    if (*value == '\0')
+        return setting_refuse(setting, value, error);
     while (*value != '\0') {
         size_t len = strcspn(value, ", ");
         if (map->n_methods == LIMIT_AGENT_ACTIONS)
@@ -63,12 +79,44 @@ static lapse_result set_template(const struct setting *setting, const char *valu
     return agent_template_parse(value, setting_member(setting, config), error);
 }
 
+/* Writes what a parsed template yields if each variable is "x". If that sample is invalid, so is every expansion. */
+static struct slice format_sample(const struct agent_template *template, char sample[LIMIT_AGENT_TEMPLATE + 1])
+{
+    *sample = '\0';
+    for (uint32_t i = 0; i < template->n_pieces; i++) {
+        const struct slice text =
+            template->pieces[i].variable == AGENT_TEXT ? template->pieces[i].text : slice_str("x");
+        cstr_append(sample, LIMIT_AGENT_TEMPLATE + 1, "%.*s", (int)text.len, (const char *)text.data);
+    }
+    return slice_str(sample);
+}
+
+static lapse_result set_subject(const struct setting *setting, const char *value, void *config,
+                                struct lapse_error *error)
+{
+    char sample[LIMIT_AGENT_TEMPLATE + 1];
+    const struct agent_map *map = config;
+    const lapse_result result = set_template(setting, value, config, error);
+    return lapse_is_ok(result) ? principal_validate(format_sample(&map->subject, sample), "the name", error) : result;
+}
+
 static lapse_result set_resource(const struct setting *setting, const char *value, void *config,
                                  struct lapse_error *error)
 {
-    lapse_result result = set_template(setting, value, config, error);
-    ((struct agent_map *)config)->resource.spells = true;
-    return result;
+    char sample[LIMIT_AGENT_TEMPLATE + 1];
+    struct agent_map *map = config;
+    const lapse_result result = set_template(setting, value, config, error);
+    map->resource.spells = true;
+    return lapse_is_ok(result) ? resource_validate(format_sample(&map->resource, sample), false, error) : result;
+}
+
+static lapse_result set_action(const struct setting *setting, const char *value, void *config,
+                               struct lapse_error *error)
+{
+    char sample[LIMIT_AGENT_TEMPLATE + 1];
+    const struct agent_map *map = config;
+    const lapse_result result = set_template(setting, value, config, error);
+    return lapse_is_ok(result) ? action_validate(format_sample(&map->action, sample), error) : result;
 }
 
 static lapse_result add_action(void *config, const char *method, const char *value, struct lapse_error *error)
@@ -93,14 +141,16 @@ static lapse_result add_action(void *config, const char *method, const char *val
 #define MEMBER(name) SETTING_MEMBER(struct agent_map, name)
 const struct setting agent_map_settings[] = {
     {NULL, "match.path", set_path, MEMBER(path),
-     .accepted = "a decoded absolute path without a trailing slash, such as /reports, or a subtree such as /reports/*"},
+     .accepted = "a decoded absolute path without a trailing slash, such as /reports, or a subtree such as /reports/*; "
+                 "write one map for each path"},
     {NULL, "match.host", set_host, MEMBER(host),
      .accepted = "a lower-case host name without a port, optionally starting with \"*.\""},
-    {NULL, "match.method", set_methods, MEMBER(methods)},
-    {NULL, "subject", set_template, MEMBER(subject)},
+    {NULL, "match.method", set_methods, MEMBER(methods), .repeats = true,
+     .accepted = "comma-separated upper-case names such as GET, HEAD"},
+    {NULL, "subject", set_subject, MEMBER(subject)},
     {NULL, "token", set_template, MEMBER(token)},
     {NULL, "resource", set_resource, MEMBER(resource)},
-    {NULL, "action", set_template, MEMBER(action)},
+    {NULL, "action", set_action, MEMBER(action)},
     {NULL, "action.", NULL, MEMBER(actions), .add = add_action},
     {NULL, "public", setting_switch, MEMBER(is_public)},
     {.key = NULL},

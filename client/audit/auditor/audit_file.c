@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <zlib.h>
 
+#include "base/bom.h"
 #include "base/bytes.h"
 #include "client/limits.h"
 
@@ -72,6 +73,7 @@ static lapse_result read_lines(struct lines *lines, audit_file_cb on_line, void 
     lapse_result result = next_line(lines, &line, &is_last, error);
     for (uint64_t number = 1; lapse_is_ok(result) && !is_last; number++) {
         struct lapse_error cause;
+        line = bom_skip(line); /* In concatenated files, any line can start with a byte order mark. */
         result = line.len > LIMIT_AUDIT_LINE
                      ? lapse_fail(&cause, LAPSE_INVALID_ARGUMENT, "the line is longer than %u bytes", LIMIT_AUDIT_LINE)
                  : is_blank(line) ? lapse_ok()

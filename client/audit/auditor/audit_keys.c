@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/split.h"
 #include "client/audit/auditor/audit_file.h"
 #include "client/lib/api.h"
 
@@ -72,41 +73,79 @@ void audit_keys_add(struct audit_keys *keys, const struct lapse_node_key *key)
 
 /* --- Files -------------------------------------------------------------------------------------------------------- */
 
-static lapse_result on_key_line(void *arg, const char *text, size_t len, struct lapse_error *error)
+/* Maximum size of a PEM block, which is enough to recognize a key of another type. */
+#define PEM_BLOCK_MAX 8192
+
+/* A file has any number of lines from `lapse audit keys`, and of PEM blocks such as a node's audit.pub. */
+struct key_file {
+    struct audit_keys *keys;
+    struct buf block; /* The PEM block that has begun, or empty. */
+};
+
+static lapse_result add_json_key(struct audit_keys *keys, struct slice text, struct lapse_error *error)
 {
     struct audit_line line;
-    lapse_result result = audit_line_parse(text, len, &line, error);
+    lapse_result result = audit_line_parse((const char *)text.data, text.len, &line, error);
     if (!lapse_is_ok(result))
         return result;
-    if (line.kind == AUDIT_LINE_KEY)
-        audit_keys_add(arg, &line.key);
+    if (line.kind == AUDIT_LINE_KEY && line.key.public_key.len == LAPSE_AUDIT_KEY_BYTES)
+        audit_keys_add(keys, &line.key);
     else
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "not a public key; \"lapse audit keys\" prints them");
     audit_line_release(&line);
     return result;
 }
 
-/* Reads a PEM key, such as a node's audit.pub, which does not name its node. Returns false for any other file. */
-static bool load_pem(struct audit_keys *keys, const char *path)
+/* Adds the key of a PEM block, which does not name its node. */
+static lapse_result add_pem_key(struct audit_keys *keys, struct slice block, struct lapse_error *error)
 {
     uint8_t raw[LAPSE_AUDIT_KEY_BYTES];
     size_t len = sizeof raw;
-    FILE *file = fopen(path, "re");
-    EVP_PKEY *key = file == NULL ? NULL : PEM_read_PUBKEY(file, NULL, NULL, NULL);
+    BIO *bio = BIO_new_mem_buf(block.data, (int)block.len);
+    CHECK(bio != NULL);
+    EVP_PKEY *key = PEM_read_bio_PUBKEY(bio, NULL, NULL, (void *)"");
     bool ok = key != NULL && EVP_PKEY_id(key) == EVP_PKEY_ED25519 && EVP_PKEY_get_raw_public_key(key, raw, &len) == 1 &&
               len == sizeof raw;
     if (ok)
         audit_keys_add(keys, &(struct lapse_node_key){0, {raw, sizeof raw}});
     EVP_PKEY_free(key);
-    ERR_clear_error(); /* Most files are not PEM keys, which is not an error. */
-    if (file != NULL)
-        (void)fclose(file); /* The file was only read, so ignore errors. */
-    return ok;
+    BIO_free(bio);
+    ERR_clear_error();
+    return ok ? lapse_ok()
+              : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                           "the PEM block is not an Ed25519 public key; use an intact copy of the node's audit.pub");
+}
+
+static lapse_result on_key_line(void *arg, const char *text, size_t len, struct lapse_error *error)
+{
+    struct key_file *file = arg;
+    const struct slice line = split_trim(slice_of(text, len));
+    const bool is_begin = slice_starts_with(line, slice_str("-----BEGIN "));
+    if (file->block.len == 0 && !is_begin)
+        return line.len == 0 || line.data[0] == '#' ? lapse_ok() : add_json_key(file->keys, line, error);
+    const bool is_end = slice_equal(line, slice_str("-----END PUBLIC KEY-----"));
+    const bool is_valid = file->block.len == 0 ? slice_equal(line, slice_str("-----BEGIN PUBLIC KEY-----"))
+                                               : is_end || slice_has_only(line, ASCII_ALPHANUMERIC "+/=");
+    if (!is_valid || !lapse_is_ok(buf_printf(&file->block, "%.*s\n", (int)line.len, (const char *)line.data)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the line is not part of a public key; use an intact copy of audit.pub, on lines of its own");
+    if (!is_end)
+        return lapse_ok();
+    const lapse_result result = add_pem_key(file->keys, buf_slice(&file->block), error);
+    buf_clear(&file->block);
+    return result;
 }
 
 static lapse_result load_file(struct audit_keys *keys, const char *path, struct lapse_error *error)
 {
-    return load_pem(keys, path) ? lapse_ok() : audit_file_read(path, on_key_line, keys, error);
+    struct key_file file = {.keys = keys};
+    buf_init(&file.block, PEM_BLOCK_MAX);
+    lapse_result result = audit_file_read(path, on_key_line, &file, error);
+    if (lapse_is_ok(result) && file.block.len > 0)
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "%s: the last PEM block has no END line; use an intact copy of audit.pub", path);
+    buf_free(&file.block);
+    return result;
 }
 
 lapse_result audit_keys_load(struct audit_keys *keys, const char *path, struct lapse_error *error)

@@ -2,9 +2,10 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/bom.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/split.h"
+#include "client/cli/account_ids.h"
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
 #include "client/cli/known_name.h"
@@ -70,6 +71,9 @@ static int cmd_account_add(struct cli *cli)
         .account = {.person = person, .issuer = issuer_of(cli->operands[1]), .id = cli->operands[2]}};
     struct lapse_change done;
     struct lapse_error error;
+    if (split_trim(slice_str(args.account.id)).len < strlen(args.account.id))
+        return cli_usage_error(cli,
+                               "the account's ID starts or ends with a space or an invisible character; remove it");
     int code = known_name_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
     if (code != CLI_OK)
         return code;
@@ -104,29 +108,6 @@ struct moving {
     struct side_effects effects;
     enum lapse_wait wait;
 };
-
-/* Reads a line OLD-ID,NEW-ID for each account. */
-static lapse_result read_ids(const char *path, json_t **ids, struct lapse_error *error)
-{
-    char line[sizeof BOM + 2 * LIMIT_PRINCIPAL + 3];
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s", path);
-    lapse_result result = lapse_ok();
-    *ids = json_object();
-    for (int n = 1; lapse_is_ok(result) && fgets(line, sizeof line, file) != NULL; n++) {
-        const char *old_id = (const char *)bom_skip(slice_str(line)).data;
-        char *comma = strchr(line, ',');
-        line[strcspn(line, "\r\n")] = '\0';
-        if (comma != NULL)
-            *comma++ = '\0';
-        if (comma == NULL || *old_id == '\0' || *comma == '\0' ||
-            json_object_set_new(*ids, old_id, json_string(comma)) != 0)
-            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s, line %d: expected OLD-ID,NEW-ID", path, n);
-    }
-    (void)fclose(file);
-    return result;
-}
 
 /* Moves one account. It adds the new account first and accepts an existing one, so an interrupted command can be
  * retried. */
@@ -167,7 +148,7 @@ static int cmd_account_move(struct cli *cli)
     (void)snprintf(prefix, sizeof prefix, "%.*s ", LIMIT_POLICY, cli->operands[0]);
     struct lapse_error error;
     const char *path = cli_text(cli, "ids");
-    lapse_result result = path == NULL ? lapse_ok() : read_ids(path, &moving.ids, &error);
+    lapse_result result = path == NULL ? lapse_ok() : account_ids_read(path, &moving.ids, &error);
     if (lapse_is_ok(result))
         result = side_effects_choose_wait(cli, &moving.wait, &error);
     if (lapse_is_ok(result))

@@ -288,6 +288,7 @@ static const struct cli_flag request_flags[] = {
         .name = "max-uses",
         .value = "N",
         .kind = CLI_NUMBER,
+        .min = 1,
         .help = "how many times the grant can be used (default: no limit)",
     },
     ATTRIBUTE_FLAGS{.name = "responsible",

@@ -14,6 +14,7 @@
 #include "client/cli/lists.h"
 #include "client/cli/outcome.h"
 #include "client/cli/side_effects.h"
+#include "client/cli/spellings.h"
 #include "client/cli/supervision.h"
 #include "client/lib/text/value.h"
 #include "proto/grant/grant.h"
@@ -225,12 +226,7 @@ static int report_revocation(struct revocation *revocation)
     const int code = outcome_finish(outcome, barrier);
     if (code == CLI_NOT_ENDED && lists_calls && cli_output(cli) == CLI_TABLE)
         (void)cli_print_ended_calls(cli, &(struct lapse_get_barrier_args){.grant_id = outcome->grant_id}, false);
-    if (has_matched)
-        return code;
-    /* The filter may have a mistyped name. */
-    fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
-    known_name_warn_filter(cli, &revocation->bulk.filter);
-    return CLI_NO_MATCH;
+    return has_matched ? code : CLI_NO_MATCH;
 }
 
 /* Fails if the barrier of the grant's final event is still pending. Succeeds if the caller may not read that event. */
@@ -313,6 +309,52 @@ static int run_revocation(struct revocation *revocation)
     return earlier == CLI_OK ? code : earlier;
 }
 
+static int revoke_spelling(const struct revocation *typed, const struct spelling *spelling)
+{
+    char request_id[CLI_ID_HEX_SIZE];
+    struct revocation other = {.is_bulk = true, .bulk = typed->bulk};
+    other.bulk.request_id = spelling_request_id(spelling, typed->bulk.request_id, request_id);
+    if (typed->bulk.filter.ticket != NULL) {
+        other.bulk.filter.ticket = spelling->ticket;
+        output_escaped(stderr, "Revoking the grants whose ticket is spelled \"%s\".\n", spelling->ticket);
+    }
+    if (typed->bulk.filter.label != NULL) {
+        other.bulk.filter.label = spelling->label;
+        output_escaped(stderr, "Revoking the grants whose label is spelled \"%s\".\n", spelling->label);
+    }
+    int code = outcome_begin(&other.outcome, typed->outcome.cli, &other.bulk.request_id);
+    if (code == CLI_OK)
+        code = run_revocation(&other);
+    lapse_mutation_free(&other.done);
+    return code;
+}
+
+/* Continues a bulk revocation, whose exit code is `code`, with the other spellings of its ticket and label. */
+static int finish_bulk_revocation(const struct revocation *typed, int code)
+{
+    struct cli *cli = typed->outcome.cli;
+    struct spellings spellings;
+    struct lapse_error error;
+    fflush(cli->out);
+    const lapse_result result = spellings_find(cli, &typed->bulk.filter, &spellings, &error);
+    for (uint32_t i = 0; i < spellings.n; i++) {
+        const int other = revoke_spelling(typed, &spellings.items[i]);
+        if (other != CLI_NO_MATCH)
+            code = code == CLI_NO_MATCH ? other : outcome_worst(code, other);
+    }
+    if (!lapse_is_ok(result) && result.code != LAPSE_PERMISSION_DENIED) {
+        output_escaped(
+            stderr, "lapse: grants with another spelling of the ticket or label may remain: %s. Repeat the command.\n",
+            error.message);
+        return outcome_worst(code == CLI_NO_MATCH ? CLI_OK : code, CLI_INCOMPLETE);
+    }
+    if (code == CLI_NO_MATCH) { /* The filter may have a mistyped name. */
+        fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
+        known_name_warn_filter(cli, &typed->bulk.filter);
+    }
+    return code;
+}
+
 static int cmd_revoke(struct cli *cli)
 {
     static const char *const selects[] = {"subject", "resource", "requester", "approver", "ticket",      "policy",
@@ -345,6 +387,8 @@ static int cmd_revoke(struct cli *cli)
     }
     revocation.outcome.grant_id = revocation.single.grant_id;
     code = run_revocation(&revocation);
+    if (revocation.is_bulk && revocation.done.epoch != 0)
+        code = finish_bulk_revocation(&revocation, code);
     lapse_mutation_free(&revocation.done);
     return code;
 }
@@ -463,7 +507,8 @@ const struct cli_command command_revoke = {
                "provably lost its lease.\n\n"
                "Without GRANT-ID, the command revokes, in one step, all live grants and requests that match all the "
                "given flags. At least one flag other than --state is required. Grants that are requested later are "
-               "not affected. This form requires the operator role, and the exit code is 6 if nothing matches.\n\n"
+               "not affected. This form requires the operator role, and the exit code is 6 if nothing matches. "
+               "--ticket and --label ignore letter case, and each further spelling is revoked in a step of its own.\n\n"
                "The exit code is 4 if --timeout expires. If the message contains PENDING, the grant is revoked, but "
                "the named points have not confirmed yet, and the cluster keeps retrying. Any other message means that "
                "no node responded, and the grant may not be revoked. For ten minutes, you can retry the command with "

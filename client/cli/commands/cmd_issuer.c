@@ -179,7 +179,11 @@ static int cmd_issuer_test(struct cli *cli)
     struct issuer_identity *identity = mem_calloc(1, sizeof *identity);
     lapse_result result = issuer_yaml_read(cli->operands[0], &file, &error);
     FILE *claims_file = lapse_is_ok(result) ? bom_open(cli->operands[1]) : NULL;
-    json_t *token = claims_file != NULL ? json_loadf(claims_file, 0, NULL) : NULL;
+    json_error_t problem = {0};
+    json_t *token = claims_file != NULL ? json_loadf(claims_file, JSON_REJECT_DUPLICATES, &problem) : NULL;
+    if (claims_file != NULL && token == NULL)
+        result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "%s:%d: the file is not a JSON object of claims: %s",
+                            cli->operands[1], problem.line, problem.text);
     if (claims_file != NULL)
         (void)fclose(claims_file);
     if (lapse_is_ok(result) && !json_is_object(token))

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/limits.h"
+#include "base/secret.h"
 #include "base/suggest.h"
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
@@ -143,22 +144,17 @@ static void print_decision(struct cli *cli, const struct lapse_check_args *reque
     output_escaped(cli->out, "yes: grant %s, for %s more\n", decision->grant.id, duration);
 }
 
-/* Computes the SHA-256 of the token in the first line of a file, or of standard input for "-". A token is never passed
- * on the command line, where every local process could read it. */
+/* Size of the buffer for a token's file, which can also contain line ends and spaces. */
+#define TOKEN_FILE_SIZE 512
+
+/* Computes the SHA-256 of the token in a file, or in standard input for "-". A token is never passed on the command
+ * line, where every local process could read it. */
 static lapse_result read_token(const char *path, uint8_t sha256[32], struct lapse_error *error)
 {
-    char line[LAPSE_TOKEN_SIZE + 2] = "";
-    bool standard = strcmp(path, "-") == 0;
-    FILE *file = standard ? stdin : fopen(path, "re");
-    if (file == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read %s: %s", path, strerror(errno));
-    setvbuf(file, NULL, _IONBF, 0); /* Disable buffering, so that no copy of the token remains in a stdio buffer. */
-    if (fgets(line, sizeof line, file) == NULL)
-        line[0] = '\0';
-    if (!standard)
-        fclose(file);
-    line[strcspn(line, "\r\n")] = '\0';
-    lapse_result result = lapse_token_hash(line, sha256, error);
+    char line[TOKEN_FILE_SIZE];
+    lapse_result result = secret_read_path(path, line, sizeof line, error);
+    if (lapse_is_ok(result))
+        result = lapse_token_hash(line, sha256, error);
     OPENSSL_cleanse(line, sizeof line);
     return result;
 }

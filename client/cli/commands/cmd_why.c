@@ -19,6 +19,7 @@
 #include "client/cli/inactive_grant.h"
 #include "client/cli/output.h"
 #include "client/lib/link.h"
+#include "net/endpoint_list.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
 
@@ -99,13 +100,12 @@ static size_t count_nodes_done(const struct explain_state *state)
 static lapse_result query_all_nodes(struct cli *cli, struct explain_state *state, const struct lapse_explain_args *args,
                                     struct lapse_error *error)
 {
-    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
+    struct endpoint_list seeds;
     struct membership membership;
     lapse_result result = lapse_ok();
-    for (char *one = strtok_r(endpoints, ", ", &rest);
-         one != NULL && state->n < LINK_ENDPOINTS_MAX && lapse_is_ok(result); one = strtok_r(NULL, ", ", &rest))
-        result = query_node(cli, state, one, args, error);
-    free(endpoints);
+    cli_list_seeds(cli, &seeds);
+    for (uint32_t i = 0; i < seeds.n && state->n < LINK_ENDPOINTS_MAX && lapse_is_ok(result); i++)
+        result = query_node(cli, state, seeds.items[i], args, error);
     cli_load_membership(cli, &membership);
     for (uint32_t i = 0; i < membership.n_nodes && lapse_is_ok(result); i++)
         if (membership.nodes[i].endpoint[0] != '\0' && !cli_is_seed(cli, membership.nodes[i].endpoint))

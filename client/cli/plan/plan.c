@@ -1,13 +1,14 @@
 #include "client/cli/plan/plan.h"
 
 #include <arpa/inet.h>
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "base/line_file.h"
 #include "base/settings.h"
+#include "base/split.h"
 #include "client/limits.h"
 #include "net/host_port.h"
 
@@ -216,6 +217,11 @@ const struct plan_machine *plan_find_proxy(const struct plan *plan, const struct
     return find_host(&plan->databases, database->host);
 }
 
+static char *copy_text(struct slice text)
+{
+    return memcpy(mem_calloc(text.len + 1, 1), text.data, text.len);
+}
+
 lapse_result plan_set(struct plan *plan, const char *key, const char *value, struct lapse_error *error)
 {
     const struct {
@@ -254,10 +260,11 @@ lapse_result plan_set(struct plan *plan, const char *key, const char *value, str
         member == &plan->databases ? add_database
         : member == &plan->agents  ? add_agent
                                    : add_numbered;
-    char *items = mem_strdup(value), *rest = items;
-    while (rest != NULL && lapse_is_ok(result))
-        result = add(member, strsep(&rest, ","), error);
-    free(items);
+    for (struct slice rest = slice_str(value), item; lapse_is_ok(result) && split_next(&rest, ',', &item);) {
+        char *text = copy_text(item);
+        result = add(member, text, error);
+        free(text);
+    }
     return result;
 }
 
@@ -320,43 +327,45 @@ lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *o
     return plan_add_node(plan, host, error);
 }
 
-/* Parses KEY=VALUE or KEY='VALUE', as a shell would. */
-static lapse_result read_line(struct plan *plan, char *line, struct lapse_error *error)
+struct plan_reading {
+    struct plan *plan;
+    char keys[256]; /* The keys that were read, each followed by "=". It starts with "=". */
+};
+
+/* Parses KEY=VALUE, where the value may be enclosed in quotes, as in a shell. */
+static lapse_result read_line(void *arg, struct slice line, unsigned number, struct lapse_error *error)
 {
-    line[strcspn(line, "\n")] = '\0';
-    if (*line == '#' || *line == '\0')
+    struct plan_reading *reading = arg;
+    char mark[40];
+    (void)number;
+    if (line.data[0] == '#')
         return lapse_ok();
-    char *value = line;
-    const char *key = strsep(&value, "=");
-    if (value == NULL)
+    if (slice_find(line, '=') == line.len)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "expected KEY=VALUE, or a comment that starts with #");
-    size_t len = strlen(value);
-    if (len >= 2 && value[0] == '\'' && value[len - 1] == '\'') {
-        value[len - 1] = '\0';
-        value++;
-    }
-    return *value == '\0' ? lapse_ok() : plan_set(plan, key, value, error);
+    const struct slice name = split_trim(slice_cut(&line, '='));
+    line = split_trim(line);
+    if (line.len >= 2 && (line.data[0] == '\'' || line.data[0] == '"') && line.data[line.len - 1] == line.data[0])
+        line = slice_of(line.data + 1, line.len - 2);
+    char *key = copy_text(name), *value = copy_text(line);
+    (void)snprintf(mark, sizeof mark, "=%.32s=", key);
+    lapse_result result = lapse_ok();
+    if (strstr(reading->keys, mark) != NULL)
+        result =
+            lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is set twice; combine the two lines, or remove one", key);
+    else if (*value != '\0')
+        result = plan_set(reading->plan, key, value, error);
+    cstr_append(reading->keys, sizeof reading->keys, "%s", mark + 1);
+    free(value);
+    free(key);
+    return result;
 }
 
 lapse_result plan_read(const char *dir, struct plan *plan, struct lapse_error *error)
 {
-    char path[PATH_MAX], *line = NULL;
-    size_t size = 0;
-    unsigned number = 0;
-    struct lapse_error inner;
+    char path[PATH_MAX];
+    struct plan_reading reading = {plan, "="};
     (void)snprintf(path, sizeof path, "%s/plan.conf", dir);
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_FAILED_PRECONDITION, "cannot read %s: %s",
-                          path, strerror(errno));
-    lapse_result result = lapse_ok();
-    while (lapse_is_ok(result) && getline(&line, &size, file) >= 0) {
-        number++;
-        if (!lapse_is_ok(read_line(plan, line, &inner)))
-            result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: %s", path, number, inner.message);
-    }
-    free(line);
-    (void)fclose(file);
+    const lapse_result result = line_file_read(path, read_line, &reading, LAPSE_FAILED_PRECONDITION, error);
     if (lapse_is_ok(result) && (*plan->name == '\0' || *plan->domain == '\0' || *plan->token == '\0' ||
                                 plan->first.n == 0 || plan->nodes.n == 0))
         return lapse_fail(

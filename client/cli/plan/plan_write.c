@@ -12,6 +12,7 @@
 
 #include "base/check.h"
 #include "base/replace_file.h"
+#include "base/split.h"
 #include "client/cli/plan/plan_templates.h"
 
 struct writer {
@@ -181,6 +182,23 @@ static void put_template(FILE *out, const struct writer *writer, const char *at)
     }
 }
 
+/* Returns the key of a line of a configuration file, however the line is indented and spaced. */
+static struct slice find_key(const char *line)
+{
+    return split_trim(slice_of(line, strcspn(line, "=:")));
+}
+
+static bool is_database_header(const char *line, const char *database)
+{
+    struct slice rest = split_trim(slice_str(line));
+    if (!slice_starts_with(rest, slice_str("[")))
+        return false;
+    rest = slice_skip(rest, 1);
+    struct slice section = split_trim(slice_cut(&rest, ']'));
+    return slice_equal(slice_cut(&section, ' '), slice_str("database")) &&
+           slice_equal(split_trim(section), slice_str(database));
+}
+
 /* Copies a configuration file, with current values in the lines that name nodes. `is_model` means that the file
  * belongs to another agent, or to the first node. A node's listen addresses are then replaced if it has another port or
  * address family. */
@@ -202,11 +220,11 @@ static void put_updated(FILE *out, const struct writer *writer, FILE *old, bool 
     char *line = NULL;
     while (getline(&line, &size, old) >= 0) {
         size_t i = 0;
-        while (i < n && strncmp(line, lines[i], strcspn(lines[i], "=") + 1) != 0)
+        while (i < n && !slice_equal(find_key(line), find_key(lines[i])))
             i++;
         if (i < n)
             put_template(out, writer, lines[i]);
-        else if (is_model && is_agent && strncmp(line + strspn(line, " \t"), "id", 2) == 0 && strchr(line, '=') != NULL)
+        else if (is_model && is_agent && slice_equal(find_key(line), slice_str("id")))
             put_template(out, writer, "id = @PART@\n");
         else
             fputs(line, out);
@@ -262,7 +280,7 @@ static void write_file(struct writer *writer, const char *name, const char *temp
  * that the operator has removed or renamed is not added again. */
 static void write_database(struct writer *writer)
 {
-    char roles[ROLES_NAME_SIZE], path[PATH_MAX], header[PLAN_DATABASE_SIZE + 16], *text = NULL, *line = NULL;
+    char roles[ROLES_NAME_SIZE], path[PATH_MAX], *text = NULL, *line = NULL;
     size_t len = 0, size = 0;
     bool has_section = false;
     format_roles_name(writer->plan, writer->machine, roles);
@@ -270,7 +288,6 @@ static void write_database(struct writer *writer)
     if (!lapse_is_ok(writer->result) || access(path, F_OK) == 0)
         return;
     (void)snprintf(path, sizeof path, "%s/%s/proxy.conf", writer->dir, writer->part);
-    (void)snprintf(header, sizeof header, "[database %s]", writer->machine->database);
     FILE *old = fopen(path, "re");
     if (old == NULL) {
         record_write_error(writer, path);
@@ -279,7 +296,7 @@ static void write_database(struct writer *writer)
     FILE *out = open_memstream(&text, &len);
     CHECK(out != NULL);
     while (getline(&line, &size, old) >= 0) {
-        has_section = has_section || strncmp(line, header, strlen(header)) == 0;
+        has_section = has_section || is_database_header(line, writer->machine->database);
         fputs(line, out);
     }
     if (!has_section)

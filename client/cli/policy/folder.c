@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <sys/stat.h>
 
 #include "base/arrays.h"
@@ -30,16 +31,16 @@ struct form {
 
 #define AT(member_) offsetof(struct form, member_)
 static const struct yaml_key roles_keys[] = {
-    {"member", NULL, YAML_STRING, AT(member), .required = true},
+    {"member", NULL, YAML_STRING, AT(member), .required = true, .has_names = true},
     {"roles", NULL, YAML_FLAGS, AT(roles), "requester approver operator auditor enforcer prober", .required = true},
     {"scope", NULL, YAML_STRINGS, AT(scope)},
-    {"owner", NULL, YAML_STRING, AT(owner)},
+    {"owner", NULL, YAML_STRING, AT(owner), .has_names = true},
     {"until", NULL, YAML_STRING, AT(until)},
     {.name = NULL},
 };
 static const struct yaml_key eligibility_keys[] = {
     {"name", NULL, YAML_STRING, AT(name), .required = true},
-    {"member", NULL, YAML_STRING, AT(member), .required = true},
+    {"member", NULL, YAML_STRING, AT(member), .required = true, .has_names = true},
     {"resources", NULL, YAML_STRINGS, AT(resources), .required = true},
     {"actions", NULL, YAML_STRINGS, AT(actions)},
     {"reason", NULL, YAML_STRING, AT(reason), .required = true},
@@ -339,7 +340,36 @@ static lapse_result read_file(struct folder *folder, const char *path, struct la
 static bool is_yaml(const char *path)
 {
     const char *ending = strrchr(path, '.');
-    return ending != NULL && (strcmp(ending, ".yaml") == 0 || strcmp(ending, ".yml") == 0);
+    return ending != NULL && (strcasecmp(ending, ".yaml") == 0 || strcasecmp(ending, ".yml") == 0);
+}
+
+/* Returns true if `root` is that of a policy, an issuer or a file of lists. */
+static bool is_configuration(const struct yaml_at *root)
+{
+    if (root->kind != YAML_IS_MAP)
+        return false;
+    const uint32_t n_lists = (yaml_member(root, "domains") != NULL) + (yaml_member(root, "eligibility") != NULL) +
+                             (yaml_member(root, "roles") != NULL);
+    return (n_lists > 0 && n_lists == root->n) ||
+           (yaml_member(root, "policy") != NULL && yaml_member(root, "rules") != NULL) ||
+           (yaml_member(root, "issuer") != NULL && yaml_member(root, "url") != NULL);
+}
+
+/* Skips a file whose name is not that of a YAML file, unless its content is configuration. An editor's backup is always
+ * skipped. */
+static lapse_result skip_other_file(const char *path, struct lapse_error *error)
+{
+    struct yaml_tree *tree = NULL;
+    if (strchr("~#", path[strlen(path) - 1]) != NULL || !lapse_is_ok(yaml_read_file(path, &tree, NULL)))
+        return lapse_ok();
+    const lapse_result result =
+        is_configuration(yaml_root(tree))
+            ? yaml_fail(tree, NULL, error,
+                        "the file contains configuration, but its name does not end in .yaml or .yml; rename it, or "
+                        "move it out of the directory")
+            : lapse_ok();
+    yaml_tree_free(tree);
+    return result;
 }
 
 /* Reads a file or a directory. An unreadable path is an error, because --prune would remove the entries of a skipped
@@ -352,8 +382,10 @@ static lapse_result read_path(struct folder *folder, const char *path, uint32_t 
     if (stat(path, &status) != 0 || (S_ISDIR(status.st_mode) && (n = scandir(path, &names, NULL, alphasort)) < 0))
         return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_INVALID_ARGUMENT, "cannot read %.200s: %s",
                           path, strerror(errno));
+    if (!S_ISDIR(status.st_mode) && (depth == 0 || is_yaml(path)))
+        return read_file(folder, path, error);
     if (!S_ISDIR(status.st_mode))
-        return depth == 0 || is_yaml(path) ? read_file(folder, path, error) : lapse_ok();
+        return S_ISREG(status.st_mode) ? skip_other_file(path, error) : lapse_ok();
     lapse_result result = lapse_ok();
     for (int i = 0; i < n; i++) {
         char below[PATH_MAX];

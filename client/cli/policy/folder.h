@@ -32,8 +32,9 @@ struct folder {
     struct arena arena; /* Owns all strings. */
 };
 
-/* Adds a file, or all *.yaml and *.yml files below a directory except hidden files and policy tests. Returns NOT_FOUND
- * if the path does not exist, or INVALID_ARGUMENT with "FILE:LINE:COLUMN: ...". */
+/* Adds a file, or all *.yaml and *.yml files below a directory except hidden files and policy tests. The suffix may
+ * be in any letter case, and configuration under another suffix is an error. Returns NOT_FOUND if the path does not
+ * exist, or INVALID_ARGUMENT with "FILE:LINE:COLUMN: ...". */
 lapse_result folder_read(struct folder *folder, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
 /* Canonicalizes the names, using the local domains `own` and those in the folder, and sorts the entries. Returns
  * INVALID_ARGUMENT for an invalid or duplicate name. */

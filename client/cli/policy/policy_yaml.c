@@ -17,8 +17,8 @@ _Static_assert(RULE(bind_network) == RULE(bind_spiffe_id) + 2 * sizeof(bool), "b
 _Static_assert(sizeof(enum token_rule) == sizeof(int), "token");
 
 static const struct yaml_key step_keys[] = {
-    {"count", NULL, YAML_NUMBER, offsetof(struct policy_step, count)},
-    {"approvers", NULL, YAML_STRINGS, offsetof(struct policy_step, approvers)},
+    {"count", NULL, YAML_NUMBER, offsetof(struct policy_step, count), .is_positive = true},
+    {"approvers", NULL, YAML_STRINGS, offsetof(struct policy_step, approvers), .has_names = true},
     END,
 };
 static const struct yaml_key approval_keys[] = {
@@ -37,9 +37,9 @@ static const struct yaml_key approval_keys[] = {
 TEXT_KEYS(justification);
 TEXT_KEYS(ticket);
 static const struct yaml_key limit_keys[] = {
-    {"concurrent", NULL, YAML_NUMBER, RULE(limits.concurrent)},
-    {"requests", NULL, YAML_NUMBER, RULE(limits.requests)},
-    {"resources", NULL, YAML_NUMBER, RULE(limits.resources)},
+    {"concurrent", NULL, YAML_NUMBER, RULE(limits.concurrent), .is_positive = true},
+    {"requests", NULL, YAML_NUMBER, RULE(limits.requests), .is_positive = true},
+    {"resources", NULL, YAML_NUMBER, RULE(limits.resources), .is_positive = true},
     {"window", "window_ms", YAML_DURATION, RULE(limits.window_ms)},
     {"cool_down", "cool_down_ms", YAML_DURATION, RULE(limits.cool_down_ms)},
     {"excess", "hold", YAML_CHOICE_FLAG, RULE(limits.hold), "refuse hold"},
@@ -47,20 +47,20 @@ static const struct yaml_key limit_keys[] = {
 };
 static const struct yaml_key budget_keys[] = {
     {"time", "budget_time", YAML_DURATION, RULE(budget.time_ms)},
-    {"uses", "budget_uses", YAML_NUMBER, RULE(budget.uses)},
+    {"uses", "budget_uses", YAML_NUMBER, RULE(budget.uses), .is_positive = true},
     {"helpers", "budget_helpers", YAML_NUMBER, RULE(budget.helpers)},
-    {"requests", "budget_requests", YAML_NUMBER, RULE(budget.requests)},
+    {"requests", "budget_requests", YAML_NUMBER, RULE(budget.requests), .is_positive = true},
     {"pause", "budget_pause", YAML_DURATION, RULE(budget.pause_ms)},
     END,
 };
 static const struct yaml_key delegation_keys[] = {
     {"depth", "delegation_depth", YAML_NUMBER, RULE(delegation_depth)},
-    {"to", "delegates", YAML_STRINGS, RULE(delegates)},
+    {"to", "delegates", YAML_STRINGS, RULE(delegates), .has_names = true},
     END,
 };
 static const struct yaml_key review_keys[] = {
     {"within", "review_within_ms", YAML_DURATION, RULE(review_within_ms)},
-    {"reviewers", NULL, YAML_STRINGS, RULE(reviewers)},
+    {"reviewers", NULL, YAML_STRINGS, RULE(reviewers), .has_names = true},
     END,
 };
 
@@ -77,19 +77,19 @@ const struct yaml_key policy_rule_keys[] = {
     {"deny", NULL, YAML_FLAG, RULE(deny)},
     {"break_glass", NULL, YAML_FLAG, RULE(break_glass)},
     {"fallback", NULL, YAML_FLAG, RULE(fallback)},
-    {"requesters", NULL, YAML_STRINGS, RULE(requesters)},
-    {"subjects", NULL, YAML_STRINGS, RULE(subjects)},
+    {"requesters", NULL, YAML_STRINGS, RULE(requesters), .has_names = true},
+    {"subjects", NULL, YAML_STRINGS, RULE(subjects), .has_names = true},
     {"resources", NULL, YAML_STRINGS, RULE(resources)},
     {"actions", NULL, YAML_STRINGS, RULE(actions)},
     {"wildcards", "no_wildcards", YAML_CHOICE_FLAG, RULE(no_wildcards), "allowed forbidden"},
     {"max_duration", "max_duration_ms", YAML_DURATION, RULE(max_duration_ms)},
-    {"max_uses", NULL, YAML_NUMBER, RULE(max_uses)},
+    {"max_uses", NULL, YAML_NUMBER, RULE(max_uses), .is_positive = true},
     {"eligibility", NULL, YAML_CHOICE_FLAG, RULE(eligibility), "optional required"},
     {"justification", NULL, YAML_KEYS, .keys = justification_keys},
     {"ticket", NULL, YAML_KEYS, .keys = ticket_keys},
     {"binding", "bind_spiffe_id", YAML_FLAGS, RULE(bind_spiffe_id), "spiffe_id certificate network"},
     {"login", NULL, YAML_KEYS, .keys = login_keys},
-    {"responsible", NULL, YAML_STRINGS, RULE(responsible)},
+    {"responsible", NULL, YAML_STRINGS, RULE(responsible), .has_names = true},
     {"approval", NULL, YAML_KEYS, .keys = approval_keys},
     {"decide_within", "decide_within_ms", YAML_DURATION, RULE(decide_within_ms)},
     {"limits", NULL, YAML_KEYS, .keys = limit_keys},

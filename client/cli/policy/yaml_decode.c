@@ -1,5 +1,6 @@
 /* Reads YAML using a table of keys; see yaml_keys.h. */
 #include "base/time_parse.h"
+#include "client/cli/policy/written_name.h"
 #include "client/cli/policy/yaml_keys.h"
 #include "base/suggest.h"
 
@@ -40,13 +41,19 @@ static bool is_word(const struct yaml_at *at, const char *word)
     return slice_equal(at->text, slice_str(word));
 }
 
+/* Returns true for one of the three spellings that YAML's core schema defines for a keyword. */
+static bool is_keyword(const struct yaml_at *at, const char *lower, const char *capitalized, const char *upper)
+{
+    return is_word(at, lower) || is_word(at, capitalized) || is_word(at, upper);
+}
+
 /* Validates a string. An empty or null value is always a mistake in these files. */
 static lapse_result text_check(const struct yaml_tree *tree, const struct yaml_at *at, struct lapse_error *error)
 {
     lapse_result result = kind_check(tree, at, YAML_IS_STRING, error);
     if (!lapse_is_ok(result))
         return result;
-    if (at->text.len == 0 || (at->plain && (is_word(at, "~") || is_word(at, "null"))))
+    if (at->text.len == 0 || (at->plain && (is_word(at, "~") || is_keyword(at, "null", "Null", "NULL"))))
         return no_value(tree, at, error);
     if (memchr(at->text.data, '\0', at->text.len) != NULL)
         return yaml_fail(tree, at, error, "a string must not contain a NUL character");
@@ -63,14 +70,15 @@ static lapse_result parse_flag(const struct yaml_tree *tree, const struct yaml_a
                                struct lapse_error *error)
 {
     char text[DISPLAYED_MAX + 1];
-    if (!at->plain || (!is_word(at, "true") && !is_word(at, "false")))
+    const bool is_true = is_keyword(at, "true", "True", "TRUE");
+    if (!at->plain || (!is_true && !is_keyword(at, "false", "False", "FALSE")))
         return yaml_fail(tree, at, error, "\"%s\" is neither true nor false", format_for_message(at->text, text));
-    *value = is_word(at, "true");
+    *value = is_true;
     return lapse_ok();
 }
 
-static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml_at *at, uint32_t *value,
-                                 struct lapse_error *error)
+static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml_at *at, const struct yaml_key *key,
+                                 uint32_t *value, struct lapse_error *error)
 {
     char text[DISPLAYED_MAX + 1];
     uint64_t number = 0;
@@ -82,6 +90,11 @@ static lapse_result parse_number(const struct yaml_tree *tree, const struct yaml
     if (!valid || number > UINT32_MAX)
         return yaml_fail(tree, at, error, "\"%s\" is not a whole number from 0 to 4294967295",
                          format_for_message(at->text, text));
+    if (number == 0 && key->is_positive)
+        return yaml_fail(
+            tree, at, error,
+            "\"%s: 0\" would have the same effect as omitting the key; write a number from 1, or remove the key",
+            key->name);
     *value = (uint32_t)number;
     return lapse_ok();
 }
@@ -135,8 +148,17 @@ static lapse_result parse_flags(const struct yaml_tree *tree, const struct yaml_
 
 /* --- Lists and maps ----------------------------------------------------------------------------------------------- */
 
-static lapse_result parse_strings(struct yaml_tree *tree, const struct yaml_at *list, struct policy_patterns *patterns,
-                                  struct lapse_error *error)
+static lapse_result check_name(const struct yaml_tree *tree, const struct yaml_at *at, const struct yaml_key *key,
+                               struct lapse_error *error)
+{
+    struct lapse_error cause;
+    if (!key->has_names || lapse_is_ok(written_name_check(at->text, &cause)))
+        return lapse_ok();
+    return yaml_fail(tree, at, error, "%s: %s", key->name, cause.message);
+}
+
+static lapse_result parse_strings(struct yaml_tree *tree, const struct yaml_at *list, const struct yaml_key *key,
+                                  struct policy_patterns *patterns, struct lapse_error *error)
 {
     struct policy_patterns taken = {0};
     lapse_result result = kind_check(tree, list, YAML_IS_LIST, error);
@@ -147,6 +169,8 @@ static lapse_result parse_strings(struct yaml_tree *tree, const struct yaml_at *
     taken.items = yaml_memory(tree, list->n * sizeof *taken.items);
     for (const struct yaml_at *at = list->first; at != NULL; at = at->next) {
         result = text_check(tree, at, error);
+        if (lapse_is_ok(result))
+            result = check_name(tree, at, key, error);
         if (!lapse_is_ok(result))
             return result;
         taken.items[taken.n++] = at->text;
@@ -186,15 +210,15 @@ static lapse_result parse_value(struct yaml_tree *tree, const struct yaml_at *at
     switch (key->type) {
     case YAML_STRING:
         *(struct slice *)value = at->text;
-        return result;
+        return check_name(tree, at, key, error);
     case YAML_FLAG:
         return parse_flag(tree, at, value, error);
     case YAML_NUMBER:
-        return parse_number(tree, at, value, error);
+        return parse_number(tree, at, key, value, error);
     case YAML_DURATION:
         return parse_duration(tree, at, value, error);
     case YAML_STRINGS:
-        return parse_strings(tree, at, value, error);
+        return parse_strings(tree, at, key, value, error);
     case YAML_CHOICE:
         return parse_choice(tree, at, key->choices, value, error);
     case YAML_CHOICE_FLAG:

@@ -31,6 +31,8 @@ struct yaml_key {
     bool required;
     size_t size, n_offset; /* For YAML_STEPS, the size of an array element and the offset of the element count. */
     uint32_t max;
+    bool is_positive; /* For YAML_NUMBER, 0 is rejected, because the cluster would read it as an omitted key. */
+    bool has_names;   /* For YAML_STRING and YAML_STRINGS, each string names principals (written_name.h). */
 };
 
 /* Sets the members of `object` whose keys are present. The tree owns the strings. */

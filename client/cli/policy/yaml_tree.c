@@ -8,6 +8,7 @@
 
 #include "base/bom.h"
 #include "base/check.h"
+#include "base/split.h"
 #include "client/limits.h"
 #include "client/cli/policy/limits.h"
 
@@ -212,6 +213,15 @@ static void copy_scalar(struct reader *reader, struct yaml_at *node)
     node->plain = event->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 }
 
+/* YAML does not count a no-break space as white space. A key keeps it, because it may stand for indentation. */
+static void trim_plain_value(struct yaml_at *node)
+{
+    if (!node->plain)
+        return;
+    node->text = split_trim(node->text);
+    ((uint8_t *)node->text.data)[node->text.len] = '\0';
+}
+
 static lapse_result list_read(struct reader *reader, uint32_t depth, struct yaml_at *list)
 {
     struct yaml_at **last = &list->first;
@@ -275,6 +285,7 @@ static lapse_result value_read(struct reader *reader, uint32_t depth, struct yam
     if (reader->event.type == YAML_SCALAR_EVENT) {
         created->kind = YAML_IS_STRING;
         copy_scalar(reader, created);
+        trim_plain_value(created);
     } else if (reader->event.type == YAML_SEQUENCE_START_EVENT) {
         created->kind = YAML_IS_LIST;
         result = list_read(reader, depth, created);
@@ -289,24 +300,34 @@ static lapse_result value_read(struct reader *reader, uint32_t depth, struct yam
 
 /* --- The document ------------------------------------------------------------------------------------------------- */
 
+/* Advances to the root of the next document that is not empty, or to the end of the stream. */
+static lapse_result find_document(struct reader *reader, yaml_mark_t *start)
+{
+    const yaml_event_t *event = &reader->event;
+    for (;;) {
+        const lapse_result result = next_event(reader);
+        if (!lapse_is_ok(result))
+            return result;
+        const bool is_empty = event->type == YAML_SCALAR_EVENT && event->start_mark.index == event->end_mark.index;
+        if (event->type == YAML_DOCUMENT_START_EVENT)
+            *start = event->start_mark;
+        else if (!is_empty && event->type != YAML_STREAM_START_EVENT && event->type != YAML_DOCUMENT_END_EVENT)
+            return result;
+    }
+}
+
 static lapse_result document_read(struct reader *reader)
 {
-    lapse_result result = next_event(reader); /* The start of the stream. */
-    if (lapse_is_ok(result))
-        result = next_event(reader);
-    if (!lapse_is_ok(result))
-        return result;
-    if (reader->event.type == YAML_STREAM_END_EVENT)
+    yaml_mark_t start = {0};
+    lapse_result result = find_document(reader, &start);
+    if (lapse_is_ok(result) && reader->event.type == YAML_STREAM_END_EVENT)
         return fail_mark(reader, reader->event.start_mark, "the file is empty");
-    result = next_event(reader);
     if (lapse_is_ok(result))
         result = value_read(reader, 1, &reader->tree->root);
     if (lapse_is_ok(result))
-        result = next_event(reader); /* The end of the document. */
-    if (lapse_is_ok(result))
-        result = next_event(reader);
+        result = find_document(reader, &start);
     if (lapse_is_ok(result) && reader->event.type != YAML_STREAM_END_EVENT)
-        result = fail_mark(reader, reader->event.start_mark, "found a second document; a file must contain only one");
+        result = fail_mark(reader, start, "found a second document; a file must contain only one");
     return result;
 }
 

@@ -5,6 +5,8 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "base/secret.h"
+#include "base/split.h"
 #include "client/integrations/mcp/limits.h"
 #include "net/tls/certificate_file.h"
 #include "net/tls/pem_file.h"
@@ -154,18 +156,18 @@ lapse_result mcp_config_read_secret(const struct mcp_config *config, struct buf 
     if (config->secret_file[0] == '\0')
         return lapse_ok();
     lapse_result result = pem_file_read(config->secret_file, true, &file, &inner);
-    while (file.len > 0 && (file.data[file.len - 1] == '\n' || file.data[file.len - 1] == '\r'))
-        file.len--;
-    if (lapse_is_ok(result)) {
-        /* A secret that contains a space includes its own scheme, as in "Basic ...". */
-        bool usable = file.len > 0 && slice_is_text(buf_slice(&file), false);
-        bool bearer = usable && strcasecmp(config->secret_header, "Authorization") == 0 &&
-                      memchr(file.data, ' ', file.len) == NULL;
-        if (!usable || !lapse_is_ok(buf_printf(line, "%s: %s%.*s%c", config->secret_header, bearer ? "Bearer " : "",
-                                               (int)file.len, (const char *)file.data, '\0')))
-            result = lapse_fail(&inner, file.len == 0 ? LAPSE_UNAVAILABLE : LAPSE_INVALID_ARGUMENT,
-                                "%s must contain exactly one line with the secret", config->secret_file);
-    }
+    struct slice secret = slice_str("");
+    /* An empty file may not have been written yet. */
+    if (lapse_is_ok(result) && !lapse_is_ok(secret_parse(buf_slice(&file), config->secret_file, &secret, &inner)))
+        result = lapse_failed(split_trim(buf_slice(&file)).len == 0 ? LAPSE_UNAVAILABLE : LAPSE_INVALID_ARGUMENT);
+    /* A secret that contains a space includes its own scheme, as in "Basic ...". */
+    const bool bearer =
+        strcasecmp(config->secret_header, "Authorization") == 0 && slice_find(secret, ' ') == secret.len;
+    if (lapse_is_ok(result) &&
+        !lapse_is_ok(buf_printf(line, "%s: %s%.*s%c", config->secret_header, bearer ? "Bearer " : "", (int)secret.len,
+                                (const char *)secret.data, '\0')))
+        result = lapse_fail(&inner, LAPSE_INVALID_ARGUMENT,
+                            "%s is too long for a header; check that it is the right file", config->secret_file);
     buf_wipe(&file);
     if (lapse_is_ok(result))
         return result;

@@ -6,11 +6,13 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/secret.h"
 #include "client/integrations/mcp/advisory.h"
 #include "client/integrations/mcp/limits.h"
 #include "client/integrations/mcp/lines.h"
 #include "client/lib/api.h"
 #include "net/peer_user.h"
+#include "proto/grant/token.h"
 
 struct stdio_front {
     struct lines *lines;
@@ -59,11 +61,12 @@ static void on_end(void *arg, const char *reason)
 
 lapse_result stdio_front_agent(const struct mcp_config *config, struct mcp_agent *agent, struct lapse_error *error)
 {
-    const char *token = getenv("LAPSE_TOKEN");
+    struct slice token;
     struct stat input;
     uid_t user;
     *agent = (struct mcp_agent){.has_token = true};
-    if (token == NULL || !lapse_is_ok(lapse_token_hash(token, agent->token_sha256, error)))
+    if (!lapse_is_ok(secret_parse(slice_str(getenv("LAPSE_TOKEN")), "LAPSE_TOKEN", &token, NULL)) ||
+        !token_hash(token, agent->token_sha256))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "cannot identify the AI agent; set LAPSE_TOKEN to the token of its grant, or pass --listen");
     /* A pipe belongs to the user who created it, and only root can change that. */

@@ -54,6 +54,17 @@ static lapse_result parse_argument(const char *argument, struct pam_arguments *o
     return lapse_ok();
 }
 
+/* Rejects the argument at position `i` if an earlier one has set the same key, because it would replace that value. */
+static lapse_result reject_repetition(const char **argv, int i, struct lapse_error *error)
+{
+    const size_t len = strcspn(argv[i], "=");
+    for (int earlier = 0; earlier < i && argv[i][len] == '='; earlier++)
+        if (strncmp(argv[earlier], argv[i], len + 1) == 0)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%.*s= is given twice; remove one of them", (int)len,
+                              argv[i]);
+    return lapse_ok();
+}
+
 lapse_result pam_arguments_parse(int argc, const char **argv, struct pam_arguments *out, struct lapse_error *error)
 {
     struct pam_arguments parsed = {.socket = SOCKET_DEFAULT,
@@ -61,7 +72,9 @@ lapse_result pam_arguments_parse(int argc, const char **argv, struct pam_argumen
                                    .terminate_sessions = true,
                                    .timeout_ms = TIMEOUT_MS_DEFAULT};
     for (int i = 0; i < argc; i++) {
-        lapse_result result = parse_argument(argv[i], &parsed, error);
+        lapse_result result = reject_repetition(argv, i, error);
+        if (lapse_is_ok(result))
+            result = parse_argument(argv[i], &parsed, error);
         if (!lapse_is_ok(result))
             return result;
     }

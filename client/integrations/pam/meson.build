@@ -3,7 +3,7 @@ pam_sources = files(
   'agent_client.c',
   'orphans.c',
 )
-pam_deps = [pam_dep, jansson_dep]
+pam_deps = [pam_dep, jansson_dep, utf8proc_dep]
 # The module is built without sanitizers, because the programs that load it lack their runtime. Unit tests check its parts with sanitizers.
 pam_lapse = shared_module('pam_lapse', pam_sources, grant_attributes, 'pam_lapse.c',
   files(

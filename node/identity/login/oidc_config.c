@@ -10,26 +10,9 @@
 #define TIMEOUT_MS_DEFAULT 10000
 #define TIMEOUT_MS_MAX 60000
 
-static lapse_result read_secret(const struct setting *setting, const char *value, void *config,
-                                struct lapse_error *error)
-{
-    struct oidc_options *options = config;
-    size_t len = 0;
-    (void)setting;
-    lapse_result result =
-        private_file_read(value, (uint8_t *)options->client_secret, sizeof options->client_secret - 1, &len, error);
-    if (!lapse_is_ok(result))
-        return result;
-    options->client_secret[len] = '\0';
-    return len > 0 && slice_is_text(slice_of(options->client_secret, len), false)
-               ? lapse_ok()
-               : lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                            "the file must contain the client secret as one line of text");
-}
-
 static const struct setting settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct oidc_options, name)
-    {NULL, "client-secret-file", read_secret, MEMBER(client_secret)},
+    {NULL, "client-secret-file", setting_secret_file, MEMBER(client_secret)},
     {NULL, "ca-file", setting_ca_file, MEMBER(ca_file)},
     {NULL, "keys-file", setting_text, MEMBER(keys_file), .fallback = ""},
     {NULL, "timeout", setting_duration, MEMBER(timeout_ms), .max = TIMEOUT_MS_MAX},

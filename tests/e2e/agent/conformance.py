@@ -665,7 +665,7 @@ class Conformance:
         bystander = self.open_multiplexed_streams(f"{base}/menu", f"{base}/news")
         closes = self.proxy.closes_streams
         resource = grant.resource.replace("*", "payroll")
-        output = self.end_access("operator", "lock", "resource", resource, "--reason", "leak").stdout
+        output = self.end_access("operator", "lock", "resource", resource, "--reason", "leak", "--yes").stdout
         self.assertEqual("Supervised: each client's connection to the reverse proxy" in output, closes, output)
         for (client, server), is_open in (locked, not closes), (bystander, True):
             with contextlib.suppress(ConnectionError):

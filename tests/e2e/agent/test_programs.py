@@ -78,7 +78,7 @@ class Unconfirmed(unittest.TestCase):
         self.assertIn("Supervised: each registered connection", output)
         confirm(names[:-1])
         eventually("only the aggregate remains", lambda: len(cluster.exposures("web")) == 1)
-        lock = "lock", "resource", f"db/prod/{names[-1]}", "--reason", "leak", "--timeout", "120s"
+        lock = "lock", "resource", f"db/prod/{names[-1]}", "--reason", "leak", "--timeout", "120s", "--yes"
         cluster.lapse("operator", *lock, code=EXIT_FAILED)
         confirm(names[-1:])
         eventually("the aggregate is resolved", lambda: not cluster.exposures("web"))

@@ -140,7 +140,7 @@ class Locks(unittest.TestCase):
 
     def test_locked_resource_is_denied_to_all_users_and_its_siblings_are_not(self):
         self.cluster.request_active(resource="db/*")
-        self.lapse("operator", "lock", "resource", "db/prod/*", "--reason", "restoring a backup")
+        self.lapse("operator", "lock", "resource", "db/prod/*", "--reason", "restoring a backup", "--yes")
         self.assertEqual(self.verdicts(resource="db/prod/orders"), {"LOCKED"})
         self.assertEqual(self.verdicts(resource="db/test/orders"), {"ALLOWS"})
         requested = self.lapse(
@@ -191,7 +191,7 @@ class Locks(unittest.TestCase):
             )
             done = json.loads(
                 self.lapse(
-                    "operator", "lock", "resource", "db/prod/*", "--reason", "restore", "--output", "json"
+                    "operator", "lock", "resource", "db/prod/*", "--reason", "restore", "--output", "json", "--yes"
                 ).stdout
             )
             self.assertEqual(

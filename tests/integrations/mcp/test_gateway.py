@@ -525,7 +525,7 @@ class Certificates(unittest.TestCase):
 
             call = agent.begin("slow", tag="locked")
             server.wait("began", tag="locked")
-            cluster.lapse("operator", "lock", "resource", "mcp/tls/slow", "--reason", "incident", code=None)
+            cluster.lapse("operator", "lock", "resource", "mcp/tls/slow", "--reason", "incident", "--yes", code=None)
             self.assertIn("LOCKED", text_of(call.result()))
             server.wait("cancelled", tag="locked")
 

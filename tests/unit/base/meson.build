@@ -7,6 +7,7 @@ unit_programs += {'base': [files(
   'test_priority_queue.c',
   'test_replace_file.c',
   'test_slew.c',
+  'test_split.c',
   'test_untrusted_text.c',
   'test_worker_pool.c',
 ) + stream_pair, net_dep]}

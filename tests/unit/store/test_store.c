@@ -551,6 +551,33 @@ Test(store, every_filter_lists_exactly_what_matches)
     store_free(store);
 }
 
+Test(store, a_listing_finds_every_spelling_of_a_ticket)
+{
+    /* All but the last are one ticket. Earlier releases have stored surrounding spaces. */
+    static const char *const tickets[] = {"OPS-1", "ops-1", " OPS-1", "Ops-1\u00A0", "OPS-11"};
+    for (uint64_t seed = 1; seed <= 20; seed++) {
+        struct store *store = listed_store(0);
+        struct fixture_random random = {seed};
+        const struct store_filter filter = {.ticket = slice_str(tickets[fixture_pick(&random, 4)])};
+        const uint32_t n_spellings = 1 + fixture_pick(&random, 4);
+        struct seen seen = {0};
+        bool is_expected[400] = {false}, has_more = true;
+        /* The requests after the first hundred arrive between two pages, and may add spellings. */
+        for (uint64_t i = 1, cursor = 0; i < ARRAY_LEN(is_expected) && has_more; i++) {
+            const uint32_t spelling =
+                fixture_pick(&random, 3) == 0 ? 4 : fixture_pick(&random, i <= 100 ? n_spellings : 4);
+            struct command request = fixture_request(i);
+            request.request.terms.ticket = slice_str(tickets[spelling]);
+            fixture_must(store, request, T0);
+            is_expected[i] = spelling < 4;
+            has_more = i < 100 || store_list(store, &filter, &cursor, 2 + fixture_pick(&random, 8), count_visit, &seen);
+        }
+        for (uint64_t i = 1; i <= 100; i++)
+            expect_eq(seen.times[i], is_expected[i], "seed %d, grant %d", (int)seed, (int)i);
+        store_free(store);
+    }
+}
+
 Test(store, a_listing_continues_while_grants_are_added_and_removed)
 {
     struct store_filter filters[] = {{.states = 0}, {.policy = slice_str("prod")}, {.subject = slice_str("user:dev1")}};

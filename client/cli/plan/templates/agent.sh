@@ -25,8 +25,8 @@ step_prepare() {
 }
 
 # Prints the settings that a reload does not apply.
-startup_settings() { awk '/^\[/ { is_live = /^\[(map |log\])/ } !is_live && /^[^#;[]/' "$1"; }
-list_scope() { sed -nE 's/^\s*scope\s*=\s*//p' "$1" | sort; }
+startup_settings() { awk '{ gsub(/^[ \t]+|[ \t\r]+$/, "") } /^\[/ { is_live = /^\[ *(map |log *\])/ } !is_live && /^[^#;[]/' "$1"; }
+list_scope() { sed -nE 's/^\s*scope\s*[=:]\s*(\S+).*/\1/p' "$1" | sort; }
 
 suggest_restart() { echo "$part has $1. A restart closes its sessions if a listener or a port has changed, or if its scope is narrower, so run this at a suitable time: systemctl restart lapse-agent"; }
 

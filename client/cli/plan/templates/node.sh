@@ -24,7 +24,7 @@ identity=spiffe://@DOMAIN@/lapse/node/@ID@
 members=@MEMBERS@
 . ./common.sh
 
-data_dir_in() { grep -soP '^\s*data-dir\s*=\s*\K/.*\S' "$1" || echo /var/lib/lapse; }
+data_dir_in() { grep -soP '^\s*data-dir\s*[=:]\s*\K/.*\S' "$1" || echo /var/lib/lapse; }
 data=$(data_dir_in lapsed.conf) data_now=$(data_dir_in /etc/lapse/lapsed.conf)
 
 has_data() { [ -d "$1" ] && [ -n "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name '.*' ! -name lost+found)" ]; }

@@ -55,7 +55,8 @@ host   all  lapse_proxy,$reader,$writer  all  reject"
 }
 
 # Succeeds if the selected database was added to the plan after the proxy was installed.
-is_added() { [ -e "$state/proxy.conf" ] && ! grep -qxF "[database $database]" "$state/proxy.conf" && grep -qxF "[database $database]" proxy.conf; }
+is_added() { [ -e "$state/proxy.conf" ] && ! has_section "$state/proxy.conf" && has_section proxy.conf; }
+has_section() { grep -qP "^\s*\[\s*database \s*\Q$database\E\s*\]" "$1"; }
 
 step_prepare() {
   local each

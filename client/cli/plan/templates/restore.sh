@@ -86,8 +86,8 @@ prepare_nodes() {
       supersede "login-signer-$id"
       sed -i '/^no key$/d' "restore/node$id"
     fi
-    [ "node$id" = "$seed" ] || grep -qE "^join *=(.*[ ,])?${seed#node}=" "node$id/lapsed.conf" ||
-      sed -i "/^join *=/d; /^\[node\]/a join = ${seed#node}=${peer[$seed]}" "node$id/lapsed.conf"
+    [ "node$id" = "$seed" ] || grep -qE "^\s*join\s*[=:](.*[ ,])?${seed#node}=" "node$id/lapsed.conf" ||
+      sed -i "/^\s*join\s*[=:]/d; /^\s*\[\s*node\s*\]/a join = ${seed#node}=${peer[$seed]}" "node$id/lapsed.conf"
   done
   # The seed must not accept a node before it is added, or it would record that node as a former member.
   sed -i 's/^join *=.*/join =/' "$seed/lapsed.conf"

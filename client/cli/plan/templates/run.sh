@@ -32,8 +32,11 @@ unset passphrase LAPSE_PASSPHRASE_FILE LAPSE_PROFILE LAPSE_OUTPUT
 restore_file=$(realpath -sm -- "${2:-.}") # The argument of `run.sh restore` may be a relative path.
 cd "$(dirname "$0")"
 declare name domain token authority packages first nodes removed databases agents backup
-# shellcheck source=/dev/null
-. ./plan.conf
+# bash would let a repeated key replace the first one, and would keep a carriage return in a value.
+plan_settings=$(LC_ALL=C awk -F = '{ sub(/^(\357\273\277)?[ \t]*/, ""); sub(/[ \t\r]+$/, "") } /^(#|$)/ { next }
+  !/^[a-z_]+=(\047[^\047]*\047|[^ \t\047"$`;&|()<>\\]*)$/ || /[^ -~]/ || seen[$1]++ {
+    print "run.sh: plan.conf:" NR ": the line is not KEY=VALUE, or repeats a key; run: lapse cluster plan --out ." >"/dev/stderr"; exit 1 } 1' plan.conf)
+eval "$plan_settings"
 
 # A part is a subdirectory that installs one node, enforcement point or backup job. Each certificate is stored as
 # pki/NAME.pem and as PART/FILE.pem. `retiring` has the directories of removed parts that may still be installed.
@@ -48,7 +51,7 @@ split_address() {
 }
 # read_scope KEY FILE: prints all values of this key, separated by commas.
 read_scope() {
-  grep -oP "^\s*$1\s*=\s*\K\S+" "$2" | awk '!seen[$0]++' | paste -sd , || { echo "run.sh: $2 has no $1; add one" >&2 && exit 1; }
+  grep -oP "^\s*$1\s*[=:]\s*\K\S+" "$2" | awk '!seen[$0]++' | paste -sd , || { echo "run.sh: $2 has no $1; add one" >&2 && exit 1; }
 }
 for node in ${nodes//,/ }; do
   id=${node%%=*} part=node${node%%=*}

@@ -45,7 +45,8 @@ Test(pam, invalid_arguments_are_rejected)
 {
     static const char *const wrong[] = {
         "terminate_session=no", "terminate_sessions=maybe", "timeout_ms=", "timeout_ms=-1",
-        "timeout_ms=99",        "timeout_ms=60001",         "socket=x",    "debug=1"};
+        "timeout_ms=99",        "timeout_ms=60001",         "socket=x",    "debug=1",
+        "action=other"};
     struct lapse_error error;
     expect(parse_arguments(NULL, &error) && parse_arguments("terminate_sessions=no", &error) &&
            parse_arguments("timeout_ms=100", &error));

@@ -36,7 +36,7 @@ Test(proxy_config, missing_or_unknown_settings_are_reported)
     assert_refused(HEAD DATABASE "server = unix:/run/.s.PGSQL.5432\n", "role.ACTION must be set");
     assert_refused(HEAD "address = db1:6432\n" ORDERS, "accepted: postgresql://HOST:PORT");
     assert_refused(HEAD "connections-max = 0\n" ORDERS, "accepted: a number from 1 to 20000");
-    assert_refused(HEAD ORDERS "role.read = other\n", "is already mapped to the role orders_read");
+    assert_refused(HEAD ORDERS "role.read = other\n", "role.read: is set twice");
     assert_refused(HEAD ORDERS "set.search path = x\n", "is not a valid PostgreSQL setting name");
     assert_refused(HEAD ORDERS "rolle = x\n", "unknown setting");
 }
@@ -56,7 +56,8 @@ Test(proxy_config, a_running_proxy_reloads_roles_and_settings_but_not_the_server
     *registered = config;
     expect(lapse_is_ok(load_config(HEAD ORDERS, &error)), "%s", error.message);
     *running = config;
-    expect(lapse_is_ok(load_config(HEAD "connections-max = 7\n" ORDERS "role.write = orders_write\nset.work_mem = 1MB\n"
+    expect(lapse_is_ok(load_config(HEAD "connections-max = 7\n" DATABASE
+                                        "role.read = orders_read\nrole.write = orders_write\nset.work_mem = 1MB\n"
                                         "server = unix:/run/.s.PGSQL.5433\n[database bills]\nresource = db/prod/bills\n"
                                         "server = unix:/run/.s.PGSQL.5432\nrole.read = bills_read\n",
                                    &error)),

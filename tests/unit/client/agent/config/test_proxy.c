@@ -125,8 +125,12 @@ Test(agent_proxy, a_map_uses_only_trusted_headers_except_for_tokens)
                    "forge the header X-Forwarded-User");
     assert_refused(HEAD "proxy = traefik\n" USER_MAP, "forge the header X-Forwarded-User");
     assert_refused(HEAD "proxy = envoy\n" EXT_AUTHZ USER_MAP, "forge the header X-Forwarded-User");
-    assert_refused(HEAD "proxy = nginx\n" USER_MAP "resource = web/${header:X-Team}\n", "forge the header X-Team");
-    assert_refused(HEAD "proxy = nginx\n" USER_MAP "action = ${header:X-Action}\n", "forge the header X-Action");
+    assert_refused(HEAD "proxy = nginx\n"
+                        "[map all]\nsubject = a\naction = read\nresource = web/${header:X-Team}\n",
+                   "forge the header X-Team");
+    assert_refused(HEAD "proxy = nginx\n"
+                        "[map all]\nsubject = a\nresource = web\naction = ${header:X-Action}\n",
+                   "forge the header X-Action");
     assert_refused(HEAD "proxy = nginx\n" MAP("${client.certificate.spiffe-id}"), "set http.certificate-header");
     assert_accepted(HEAD "proxy = envoy\n" EXT_AUTHZ MAP("${client.certificate.spiffe-id}"));
 }
