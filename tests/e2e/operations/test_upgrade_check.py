@@ -10,7 +10,7 @@ import shutil
 
 import pytest
 
-from tests.support.harness import BUILD, LAPSE, ROOT, eventually, run
+from tests.support.harness import BUILD, LAPSE, LAPSED, ROOT, eventually, run
 from tests.support.proxies import Process
 
 pytestmark = pytest.mark.no_sanitizer
@@ -113,6 +113,61 @@ def test_an_enabled_agent_must_be_able_to_close_connections(machine):
     machine.enable_agent()
     machine.configure(PORTS)
     assert "does not close connections" in machine.check("setpriv", "--bounding-set=-net_admin")
+
+
+INDENTED_CRL = "  -----BEGIN X509 CRL-----\n"
+
+
+def test_the_files_of_each_enabled_service_are_checked(machine):
+    """tests/e2e/cli/test_inputs.py compares the rules for each kind of file with the programs."""
+    files = {
+        "lapsed.conf": "[tls]\nca-file = /etc/lapse/overridden.pem\n[webhooks] file = /etc/lapse/ignored.conf\n",
+        "lapsed.env": 'LAPSED_TLS_CA_FILE="/etc/lapse/node-ca.pem"\nLAPSED_WEBHOOKS_FILE=/etc/lapse/webhooks.conf\n',
+        "node-ca.pem": INDENTED_CRL,
+        "webhooks.conf": "[a]\nurl = 'https://a.example'\nsecret-file = /etc/lapse/secret\n",
+        "secret": "first line\nsecond line\n",
+        "pam-agent.conf": CHECK_ONLY + "[map a]\npublic = yes\npublic = no\n",
+        "proxy.conf": "[database a]\nresource = db/a\nresource = db/b\n",
+        "probe.conf": "[target a]\nca-file = /etc/lapse/target-ca.pem\nurl = a\nserver = b\n",
+        "target-ca.pem": INDENTED_CRL,
+        "mcp-a.conf": "[tool a]\naction = 'read'\n",
+        "console.env": 'CONSOLE_FLAGS="--applications /etc/lapse/applications.conf"\n',
+        "applications.conf": "[application a]\nurl = 'https://a.example'\n",
+        "backup.env": "LAPSE_ENDPOINTS=a:1,'b:2\n",
+        "archive.env": "",
+        "audit-keys.json": "node 1\n",
+        "../pam.d/sshd": "account required pam_lapse.so resource=a \\\n  resource=b\n",
+        "overridden.pem": INDENTED_CRL,
+    }
+    (machine.root / "etc/pam.d").mkdir()
+    (machine.root / "usr/sbin").mkdir()
+    for name, text in files.items():
+        (machine.config.parent / name).write_text(text)
+    (machine.root / "usr/sbin/lapsed").symlink_to(LAPSED)
+    for name in "proxy", "probe", "mcp":  # A build of the core lacks these programs, and only the rules matter here.
+        shutil.copy("/bin/true", machine.program.with_name(f"lapse-{name}"))
+    for unit in ROOT.glob("dist/lapse*.*"):
+        shutil.copy(unit, machine.root / "lib/systemd/system")
+
+    def list_refused():
+        return set(re.findall(r"(?m)^\S*/([^/]+): the new release would reject", machine.check()))
+
+    assert list_refused() == {"sshd"}
+    units = "lapsed lapse-pam-agent lapse-proxy lapse-probe lapse-mcp@a lapse-console"
+    units += " lapse-backup.timer lapse-archive.timer"
+    run("systemctl", "--root", machine.root, "enable", *units.split())
+    valid = {"lapsed.env", "console.env", "archive.env", "overridden.pem"}
+    assert list_refused() == {os.path.basename(name) for name in files} - valid
+
+
+@requires_root
+def test_the_ca_file_of_a_running_agent_is_checked(machine):
+    machine.pki = shutil.copytree(machine.pki, machine.root / "pki")
+    machine.configure(CHECK_ONLY)
+    machine.start_agent()
+    with open(machine.pki / "ca.pem", "a") as file:
+        file.write(INDENTED_CRL)
+    assert f"{machine.pki}/ca.pem: the new release would reject this file" in machine.check()
 
 
 def build_packages(machine, version, pre_depends):
