@@ -6,6 +6,7 @@ test('guarantees name their tests', python, args: [files('check_guarantees.py'),
 test('links in the documents are valid', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'repository', timeout: 900)
 test('runbooks stop when a command prints nothing', python, args: [files('check_runbooks.py'), meson.project_source_root()], suite: 'repository', timeout: 900)
 test('every error is documented', python, args: [files('check_errors.py'), meson.project_source_root()], suite: 'repository', timeout: 900)
+test('every reader of an input has a row', python, args: [files('check_inputs.py'), meson.project_source_root()], suite: 'repository', timeout: 900)
 test('untrusted text is escaped and quoted', python, args: [files('check_output.py'), meson.project_source_root()], suite: 'repository', timeout: 900)
 test('the page of limits matches the headers', python, args: [files('check_limits.py')], suite: 'repository', timeout: 900)
 test('each rule of the leases is needed', python, args: files('check_model.py', '../../docs/model/leases.pml'), suite: 'repository', timeout: 900)
