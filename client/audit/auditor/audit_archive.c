@@ -205,6 +205,15 @@ lapse_result audit_archive_list(const char *path, struct audit_archive_list *lis
     return result;
 }
 
+bool audit_archive_is_empty(const char *path)
+{
+    struct directory directory;
+    const lapse_result result = directory_open(&directory, path, NULL);
+    if (lapse_is_ok(result))
+        directory_close(&directory);
+    return result.code == LAPSE_NOT_FOUND;
+}
+
 void audit_archive_list_free(struct audit_archive_list *list)
 {
     for (size_t i = 0; i < list->n; i++)

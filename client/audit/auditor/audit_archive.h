@@ -16,7 +16,7 @@
 #define AUDIT_ARCHIVE_EPOCH_PREFIX "epoch-"
 
 /* An audit backup is a directory with the archive epoch-N for each epoch. An archive has no gaps, so the records that
- * follow lost ones are in another archive, epoch-N-from-REVISION. */
+ * follow lost ones are in another archive, epoch-N-from-REVISION. That archive is empty until such a record exists. */
 struct audit_archive_id {
     uint64_t epoch;
     uint64_t from; /* REVISION, or 0 for the epoch's first archive. */
@@ -50,6 +50,8 @@ struct audit_archive_list {
  * an empty list if the directory cannot be read. The caller frees the list. */
 lapse_result audit_archive_list(const char *path, struct audit_archive_list *list,
                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Returns true if `path` is a readable directory without an archive file. */
+bool audit_archive_is_empty(const char *path);
 /* Frees the contents of `list`. Accepts a zeroed struct. */
 void audit_archive_list_free(struct audit_archive_list *list);
 

@@ -325,6 +325,14 @@ class AuditBackup(unittest.TestCase):
         self.assertIn(self.WARNING, self.open("--export", self.audit, *self.signed))
         self.assert_locked_users("dev2")
 
+    def test_loss_of_the_newest_records_keeps_the_cluster_closed(self):
+        last = self.cluster.status(self.cluster.nodes[0]).revision
+        (self.audit / f"epoch-1-from-{last + 10}").mkdir()  # The backup creates this directory after such a loss.
+        self.restore()
+        self.assert_rejected(f"lacks records {last + 1} to {last + 9}", "--export", self.audit)
+        self.open("--export", self.audit, ACCEPT, *self.signed)
+        self.assert_locked_users("dev2")
+
     def read_expiries(self):
         lines = self.cluster.lapse("operator", "eligibility", "list", "--output", "json").stdout.splitlines()
         return {each["name"]: int(each["expires_ms"]) for each in map(json.loads, lines)}
