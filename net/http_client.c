@@ -219,6 +219,7 @@ void http_client_prepare(struct http_client *client, const struct http_request *
     /* With NULL, libcurl takes the proxy from the environment. */
     SET(client, CURLOPT_PROXY, client->by_proxy && may_use_proxy(request->url) ? NULL : "");
     SET(client, CURLOPT_HTTPHEADER, request->headers);
+    SET(client, CURLOPT_FRESH_CONNECT, (long)request->is_single_use);
     SET(client, CURLOPT_TIMEOUT_MS, (long)request->timeout_ms);
     SET(client, CURLOPT_CONNECTTIMEOUT_MS, (long)request->timeout_ms);
     if (request->posts) {

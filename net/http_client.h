@@ -24,6 +24,9 @@ struct http_request {
     const char *url;
     struct curl_slist *headers;
     bool posts; /* If true, the request is a POST of `body`. Otherwise it is a GET. */
+    /* The server must not receive the request twice. libcurl resends a request if a reused connection closes without a
+     * response, so such a request gets a new connection. */
+    bool is_single_use;
     struct slice body;
     uint32_t timeout_ms;
     struct buf *response; /* Receives the response body. If it is NULL, the body is discarded. */

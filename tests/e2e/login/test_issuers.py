@@ -222,6 +222,33 @@ class Issuers(unittest.TestCase):
             "different user",
         )
 
+    def test_the_conditions_also_apply_to_claims_that_only_userinfo_has(self):
+        node, userinfo, only_there = self.node(), self.issuer.userinfo, {}
+        self.issuer.userinfo = lambda request, form: userinfo(request, form) | only_there
+        only_there["email_verified"] = False
+        self.check(self.log_in(node), "bad", "PERMISSION_DENIED", "not verified")
+        only_there |= {"email_verified": True, "email": "changed@corp.example"}
+        self.assertEqual(self.check(self.log_in(node), "none", "OK")["subject"], "user:changed@corp.example")
+
+        self.issuer.people["dev1"]["email_verified"] = True
+        rules = {"person": {"name": "email", "when": [{"claim": "department", "pattern": "sre"}]}}
+        for department, fault, code in ("sre", "none", "OK"), ("sales", "bad", "PERMISSION_DENIED"):
+            only_there["department"] = department
+            self.check(self.log_in(node, rules=rules), fault, code)
+
+    def test_a_refresh_token_is_sent_once_although_its_response_is_lost(self):
+        node = self.node()
+        self.issuer.server.RequestHandlerClass.protocol_version = "HTTP/1.1"
+        login, reply = self.check(self.log_in(node), "none", "OK"), self.issuer.reply
+
+        def close_once(request, status, text):
+            request.close_connection, self.issuer.reply = True, reply
+
+        self.issuer.reply = close_once
+        response = node.ask("refresh", self.issuer, refresh_token=login["refresh_token"], sub="sub-dev1")
+        self.check(response, "failed", "UNAVAILABLE")
+        self.assertEqual(self.issuer.requests.count("/token"), 2)
+
     def test_a_device_waits_for_its_code(self):
         node = self.node()
         device = {"person": {"name": "email"}, "device": True}
@@ -249,14 +276,23 @@ class Issuers(unittest.TestCase):
             "spiffe://example.org/ci/shop/web",
         )
         self.issuer.rotate()
-        # Any client can forge a token, so an unknown key in a workload token causes a key fetch only after a delay. A
-        # user's login fetches the keys immediately.
-        self.check(
-            node.ask("token", self.issuer, rules=rules, token=token()), "bad", "UNAUTHENTICATED", "not signed by a key"
-        )
+        self.issuer.slow_s = 0.3
+        for response in node.ask_all(*(question("token", self.issuer, rules=rules, token=token()) for _ in range(8))):
+            self.check(response, "none", "OK")
+        self.assertEqual(self.issuer.requests.count("/keys"), 2, "concurrent logins must share one fetch")
+
+        # Any client can forge a token, so workload tokens cause no fetch for a while after a useless one. A user's
+        # login fetches the keys immediately.
+        self.issuer.slow_s, self.issuer.foreign_keys = 0, True
+        for _ in range(3):
+            response = node.ask("token", self.issuer, rules=rules, token=token())
+            self.check(response, "bad", "UNAUTHENTICATED", "not signed by a key")
+        self.assertEqual(self.issuer.requests.count("/keys"), 3)
+        self.issuer.foreign_keys = False
+        self.issuer.rotate()
         self.check(self.log_in(node), "none", "OK")
         self.check(node.ask("token", self.issuer, rules=rules, token=token()), "none", "OK")
-        self.assertEqual(self.issuer.requests.count("/keys"), 2)
+        self.assertEqual(self.issuer.requests.count("/keys"), 4)
         self.check(node.ask("token", self.issuer, token=token()), "bad", "FAILED_PRECONDITION", "for people")
 
     def test_keys_from_a_file_need_no_network(self):
