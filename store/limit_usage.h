@@ -5,7 +5,7 @@
 
 #include "store/store.h"
 
-#define STORE_LIMITS 23
+#define STORE_LIMITS 24
 /* The usage from which operators are warned. */
 #define STORE_LIMIT_WARNING_PERCENT 80
 

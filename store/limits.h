@@ -64,6 +64,8 @@
 /* The number of accounts of offboarded or disabled persons that do not count against LIMIT_ACCOUNTS. It is one for each
  * offboarding and each leaver. */
 #define LIMIT_FORMER_ACCOUNTS 524288u
+/* Maximum number of remembered user names that a certificate has used, and that are linked to no account. */
+#define LIMIT_CERTIFICATE_NAMES 65536u
 /* Maximum number of eligibilities. */
 #define LIMIT_ELIGIBILITIES 65536u
 /* Maximum number of recertification campaigns. */

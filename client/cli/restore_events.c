@@ -286,6 +286,8 @@ void restore_changes_add(struct restore_changes *changes, const struct lapse_aud
     case LAPSE_EVENT_ACTIVATED:
     case LAPSE_EVENT_TOKEN_SET:
     case LAPSE_EVENT_TASK_STARTED:
+    /* Harmless, because the name merely stays reserved. */
+    case LAPSE_EVENT_NAME_RELEASED:
     /* Harmless, because the restored cluster has the same deadlines. */
     case LAPSE_EVENT_EXPIRED:
     case LAPSE_EVENT_TIMED_OUT:

@@ -46,6 +46,7 @@ enum object_kind {
     OBJECT_EXPOSURE_SUMMARY = 30, /* See store/enforcement/exposure_summary.c. */
     /* lapse.v1.RoleExpiry: an assignment that has expired, until an operator decides. */
     OBJECT_EXPIRED_ROLE = 31,
+    OBJECT_CERTIFICATE_NAME = 32, /* Has no value. See store/identity/certificate_names.c. */
     OBJECT_KINDS
 };
 

@@ -55,8 +55,9 @@ lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_r
 {
     struct scim_resource resource = {0};
     struct scim_resource_path path;
-    if (!scim_resource_read(bytes, &resource) || !scim_resource_path_parse(resource.name, &path) || resource.deleted ||
-        resource.joined != 0 || resource.left != 0 || (resource.inactive && path.type == SCIM_GROUPS) ||
+    if (!scim_resource_read(bytes, &resource) || !scim_resource_path_parse(resource.name, &path) ||
+        (resource.deleted && !(stored && resource.inactive)) || resource.joined != 0 || resource.left != 0 ||
+        (resource.inactive && path.type == SCIM_GROUPS) ||
         (!stored && (resource.created_ms != 0 || resource.modified_ms != 0 || resource.revision != 0)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "invalid SCIM user or group; see lapse.v1.ScimResource");
     const char *called = path.type == SCIM_USERS ? "userName" : "displayName";

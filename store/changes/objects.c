@@ -22,7 +22,7 @@ static void index_account(struct store *store, const struct object *object)
 {
     const struct account account = accounts_read(object);
     store->other_names += account_is_certificate(&account);
-    accounts_index_add(store, object, account.person);
+    accounts_index_add(store, object, &account);
     object_orders_set_former(store, object, locks_is_former(store, account.person, NULL));
 }
 
@@ -30,7 +30,7 @@ static void unindex_account(struct store *store, const struct object *object)
 {
     const struct account account = accounts_read(object);
     store->other_names -= account_is_certificate(&account);
-    accounts_index_remove(store, object, account.person);
+    accounts_index_remove(store, object, &account);
     object_orders_set_former(store, object, false);
 }
 

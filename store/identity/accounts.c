@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "proto/grant/identifiers.h"
 #include "store/grants/mover_queue.h"
+#include "store/identity/certificate_names.h"
 #include "store/identity/leaver_records.h"
 #include "store/identity/limits.h"
 #include "store/identity/lock_records.h"
@@ -68,9 +69,9 @@ static bool has_roles(const struct store *store, struct slice name)
 static bool is_name_in_use(const struct store *store, struct slice name)
 {
     struct search search = {.name = name};
-    if (accounts_index_next(store, name, NULL) != NULL || !slice_equal(accounts_person(store, name), name) ||
-        has_roles(store, name) || index_find(store, INDEX_SUBJECT, name) != NULL ||
-        index_find(store, INDEX_APPROVER, name) != NULL || requesters_find(store, name) != NULL)
+    if (accounts_use_name(store, name) || certificate_names_contain(store, name) || has_roles(store, name) ||
+        index_find(store, INDEX_SUBJECT, name) != NULL || index_find(store, INDEX_APPROVER, name) != NULL ||
+        requesters_find(store, name) != NULL)
         return true;
     eligibility_each_of(store, name, match_eligibility, &search);
     if (!search.found)
@@ -180,8 +181,11 @@ static void bind_account(struct apply *apply, struct account *account)
     account->revision = apply->store->revision + 1;
     const struct object object = encode_account(apply->store, account);
     objects_publish(apply, STORE_EVENT_ACCOUNT_BOUND, &object);
-    if (account_is_certificate(account))
+    certificate_names_update_link(apply->store, account->person);
+    if (account_is_certificate(account)) {
+        certificate_names_update_link(apply->store, account->id);
         locks_update_names(apply, account->person);
+    }
 }
 
 static struct slice copy_name(struct slice text, char out[LIMIT_PRINCIPAL])
@@ -199,9 +203,11 @@ static void delete_account(struct apply *apply, const struct object *object)
     const bool is_name = account_is_certificate(&account);
     queue_movers(apply, &account);
     objects_delete(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
+    certificate_names_update_link(apply->store, person);
     /* A disabled person whose retention period is over releases their name with their last account. */
     locks_update_leaver(apply, person);
     if (is_name) {
+        certificate_names_update_link(apply->store, id);
         locks_update_names(apply, person);
         locks_update_names(apply, id);
         locks_update_leaver(apply, id);

@@ -10,6 +10,7 @@
 
 #include "proto/policy/names.h"
 #include "store/changes/events.h"
+#include "store/identity/certificate_names.h"
 #include "store/lookup/rules.h"
 
 lapse_result domains_validate(const struct command *command, struct lapse_error *error)
@@ -192,6 +193,8 @@ lapse_result domains_apply(struct apply *apply)
     else
         insert_domain(own, at, command->set_local_domain.domain);
     own->revision = apply->store->revision + 1;
+    if (!is_there)
+        certificate_names_canonicalize(apply->store, command->set_local_domain.domain);
     events_emit(apply, &(struct store_event){.type = STORE_EVENT_DOMAINS_CHANGED});
     return lapse_ok();
 }

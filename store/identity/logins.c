@@ -10,6 +10,7 @@
 #include "store/identity/logins.h"
 
 #include "store/identity/accounts.h"
+#include "store/identity/certificate_names.h"
 #include "store/identity/leaver_records.h"
 #include "store/identity/limits.h"
 #include "store/identity/login_records.h"
@@ -47,15 +48,17 @@ lapse_result logins_apply_release(struct apply *apply)
 {
     struct slice name = apply->command->release_name.name;
     struct login login;
-    if (accounts_remove_all(apply, name, false) == 0)
+    if (accounts_remove_all(apply, name, false) == 0 && !certificate_names_contain(apply->store, name))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no account has logged in as %.*s, so the name is already free", TRUNCATED(name));
     if (store_login(apply->store, name, (struct slice){0}, &login))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "%.*s is logged in; log them out first",
                           TRUNCATED(name));
     lapse_result result = accounts_permit_apart(apply, name);
-    if (apply_acts(apply, result))
-        (void)accounts_remove_all(apply, name, true);
+    if (!apply_acts(apply, result))
+        return result;
+    certificate_names_release(apply, name);
+    (void)accounts_remove_all(apply, name, true);
     return result;
 }
 

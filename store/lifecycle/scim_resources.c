@@ -2,6 +2,7 @@
  * can respond to a client, and never grant access. Only changes have an effect, so a client may repeat a request:
  *
  *   a user becomes inactive, or is deleted    the account whose ID is its externalId is disabled
+ *   a user is deleted, but keeps access       the user stays, inactive, until the deletion is repeated (from level 7)
  *   an inactive user gets another externalId  that account is disabled too
  *   an inactive user becomes active           the account is enabled, if the externalId is unchanged
  *   an active user is created                 no effect; rejected if the account is disabled
@@ -12,6 +13,7 @@
 #include "store/lifecycle/scim_resources.h"
 
 #include "base/shell.h"
+#include "proto/command/levels.h"
 #include "store/changes/events.h"
 #include "store/grants/mover_queue.h"
 #include "store/identity/accounts.h"
@@ -20,6 +22,7 @@
 #include "store/lifecycle/limits.h"
 #include "store/lookup/leaver_lookup.h"
 #include "store/lookup/scim_lookup.h"
+#include "store/scim_outcomes.h"
 
 /* Number of a group's most recent former names that are remembered. */
 #define FORMER_NAMES 8u
@@ -333,32 +336,63 @@ static lapse_result change_members(struct apply *apply, const struct change *cha
 
 /* --- Deleting ----------------------------------------------------------------------------------------------------- */
 
+/* Returns true if a deleted user must stay stored, so that the client can repeat the deletion. */
+static bool must_stay(const struct store *store, const struct change *change)
+{
+    return store->level >= LEVEL_SEVENTH && change->path.type == SCIM_USERS &&
+           store_scim_leaver_outcome(store, &change->client, &change->was) != SCIM_COMPLETE;
+}
+
+/* Keeps a deleted user as an inactive one. `deleted` records that the user's account was already reported, so that a
+ * retry after an operator's dismissal opens no new hold. */
+static void keep_deleted_user(struct apply *apply, struct scim_resource user, uint64_t revision)
+{
+    user.inactive = true;
+    user.modified_ms = apply->now_ms;
+    user.revision = revision;
+    const struct object object = encode_resource(apply->store, &user);
+    objects_write(apply->store, &object);
+}
+
+/* Removes a user from all groups of its SCIM client. */
+static void discard_memberships(struct store *store, const struct change *change)
+{
+    char start[SCIM_NAME_SIZE], name_buf[SCIM_NAME_SIZE];
+    const struct slice groups = start_of_groups(change, start);
+    uint32_t first = store_object_from(store, OBJECT_SCIM_RESOURCE, groups);
+    for (uint32_t n = store_objects_count(store, OBJECT_SCIM_RESOURCE, groups); n > 0; n--) {
+        struct slice group = scim_id_of(store_object_at(store, OBJECT_SCIM_RESOURCE, first + n - 1)->name);
+        objects_discard(store, OBJECT_SCIM_MEMBER,
+                        scim_member_name(change->path.scim_client, group, change->path.id, name_buf));
+    }
+}
+
 /* A group's members must be removed first, in separate commands. */
 static lapse_result delete_one(struct apply *apply, const struct change *change)
 {
     struct store *store = apply->store;
     const struct scim_resource_path *path = &change->path;
     struct scim_resource last = change->was;
-    char start[SCIM_NAME_SIZE], name_buf[SCIM_NAME_SIZE];
-    bool is_user = path->type == SCIM_USERS;
+    char name_buf[SCIM_NAME_SIZE];
+    const bool is_user = path->type == SCIM_USERS, disables = is_user && !last.deleted;
     if (!is_user && scim_first(store, OBJECT_SCIM_MEMBER,
                                scim_member_name(path->scim_client, path->id, (struct slice){0}, name_buf)))
         return lapse_fail(apply_error(apply), LAPSE_ABORTED,
                           "members were added to the group concurrently; retry the request");
-    lapse_result result = is_user ? leavers_check_capacity(apply, &change->client, last.external_id) : lapse_ok();
+    lapse_result result = disables ? leavers_check_capacity(apply, &change->client, last.external_id) : lapse_ok();
     if (!apply_acts(apply, result))
         return result;
     last.deleted = true;
     emit_change(apply, last);
-    if (is_user) {
-        const struct slice groups = start_of_groups(change, start);
-        uint32_t first = store_object_from(store, OBJECT_SCIM_RESOURCE, groups);
-        for (uint32_t n = store_objects_count(store, OBJECT_SCIM_RESOURCE, groups); n > 0; n--) {
-            struct slice group = scim_id_of(store_object_at(store, OBJECT_SCIM_RESOURCE, first + n - 1)->name);
-            objects_discard(store, OBJECT_SCIM_MEMBER, scim_member_name(path->scim_client, group, path->id, name_buf));
-        }
+    const uint64_t revision = store->revision;
+    if (disables)
         leavers_disable(apply, &change->client, last.external_id, last.external_name);
+    if (must_stay(store, change)) {
+        keep_deleted_user(apply, last, revision);
+        return result;
     }
+    if (is_user)
+        discard_memberships(store, change);
     change_keys(store, path, &last, &(struct scim_resource){0});
     if (!is_user)
         objects_discard(store, OBJECT_SCIM_KEY, former_key(path, name_buf));

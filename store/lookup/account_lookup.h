@@ -18,6 +18,8 @@ uint32_t accounts_count(const struct store *store);
 uint32_t accounts_count_at(const struct store *store, struct slice issuer);
 /* Returns the primary name of the person that an operator has linked to `principal`, or `principal` itself. */
 struct slice accounts_person(const struct store *store, struct slice principal);
+/* Returns true if the name has an account, or is linked to another person as an additional name. */
+bool accounts_use_name(const struct store *store, struct slice name);
 /* Returns true if both names belong to the same person. */
 bool accounts_same(const struct store *store, struct slice a, struct slice b);
 /* Iterates over the additional names that an operator has linked to `person`. Start with `*at` set to NULL. Returns

@@ -4,6 +4,9 @@
 
 #include "proto/grant/hash.h"
 
+/* An account has entries for its person, for that short name, and for its short name at the issuer. */
+#define ENTRIES_MAX 3
+
 struct entry {
     uint32_t next; /* Link in the hash chain. */
     const struct object *object;
@@ -43,25 +46,61 @@ static struct accounts_index *index_of(struct store *store)
     return store->accounts;
 }
 
-void accounts_index_add(struct store *store, const struct object *object, struct slice person)
+struct slice accounts_short_name(struct slice name)
 {
-    struct accounts_index *index = index_of(store);
-    uint32_t item = item_pool_acquire(&index->entries);
-    struct entry *entry = entry_at(index, item);
-    *entry = (struct entry){.object = object, .person = person, .hash = hash_chain_text(store->seed, person)};
-    table_insert(&index->table, item, entry->hash);
+    return name.len == 0 ? name : slice_of(name.data, slice_find(name, '@'));
 }
 
-void accounts_index_remove(struct store *store, const struct object *object, struct slice person)
+/* Users choose their names, so they can lengthen the chain of a short name. Its seed therefore differs from that of the
+ * lookups by person, which every request performs. */
+static uint64_t hash_short_name(const struct store *store, struct slice name)
+{
+    return hash_chain_text(store->seed + 1, accounts_short_name(name));
+}
+
+/* Writes the hashes under which the account has an entry, and returns their number. */
+static uint32_t list_hashes(const struct store *store, const struct account *account, uint64_t hashes[ENTRIES_MAX])
+{
+    hashes[0] = hash_chain_text(store->seed, account->person);
+    hashes[1] = hash_short_name(store, account->person);
+    hashes[2] = hash_short_name(store, account->external_name);
+    return account->external_name.len > 0 && hashes[2] != hashes[1] ? 3 : 2;
+}
+
+void accounts_index_add(struct store *store, const struct object *object, const struct account *account)
+{
+    struct accounts_index *index = index_of(store);
+    uint64_t hashes[ENTRIES_MAX];
+    for (uint32_t i = list_hashes(store, account, hashes); i-- > 0;) {
+        uint32_t item = item_pool_acquire(&index->entries);
+        *entry_at(index, item) = (struct entry){.object = object, .person = account->person, .hash = hashes[i]};
+        table_insert(&index->table, item, hashes[i]);
+    }
+}
+
+void accounts_index_remove(struct store *store, const struct object *object, const struct account *account)
 {
     struct accounts_index *index = store->accounts;
-    uint64_t hash = hash_chain_text(store->seed, person);
-    uint32_t item = table_first(&index->table, hash);
-    while (item != 0 && entry_at(index, item)->object != object)
-        item = *next_entry(index, item);
-    CHECK(item != 0);
-    table_remove(&index->table, item, hash);
-    item_pool_release(&index->entries, item);
+    uint64_t hashes[ENTRIES_MAX];
+    for (uint32_t i = list_hashes(store, account, hashes); i-- > 0;) {
+        uint32_t item = table_first(&index->table, hashes[i]);
+        while (item != 0 && (entry_at(index, item)->object != object || entry_at(index, item)->hash != hashes[i]))
+            item = *next_entry(index, item);
+        CHECK(item != 0);
+        table_remove(&index->table, item, hashes[i]);
+        item_pool_release(&index->entries, item);
+    }
+}
+
+void accounts_index_find_similar(const struct store *store, struct slice name,
+                                 bool (*match)(void *arg, const struct object *account), void *arg)
+{
+    const struct accounts_index *index = store->accounts;
+    const uint64_t hash = hash_short_name(store, name);
+    for (uint32_t item = index == NULL ? 0 : table_first(&index->table, hash); item != 0;
+         item = *next_entry(index, item))
+        if (entry_at(index, item)->hash == hash && match(arg, entry_at(index, item)->object))
+            return;
 }
 
 const struct object *accounts_index_next(const struct store *store, struct slice person, const struct object *after)

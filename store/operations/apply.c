@@ -17,6 +17,7 @@
 #include "store/cluster/cluster_time.h"
 #include "store/cluster/epochs.h"
 #include "store/grants/retention.h"
+#include "store/identity/certificate_names.h"
 #include "store/lookup/login_lookup.h"
 #include "store/lookup/permissions.h"
 #include "store/operations/command_validate.h"
@@ -136,6 +137,8 @@ static lapse_result run_command(struct apply *apply)
         result = apply_once(apply, &paths);
     }
     CHECK(result.code == outcome->error.code);
+    if (apply_acts(apply, result) && !outcome->repeated)
+        certificate_names_record_caller(apply);
     if (!outcome->repeated)
         outcome->revision = outcome_revision(apply);
     return result;

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "proto/policy/scim.h"
 #include "store/exposures.h"
+#include "store/identity/certificate_names.h"
 #include "store/lifecycle/limits.h"
 #include "store/lookup/limits.h"
 #include "store/lookup/policy_index.h"
@@ -50,6 +51,7 @@ void store_list_limits(const struct store *store, struct store_limit limits[STOR
         {"locks", store_locks_usage(store)},
         {"offboardings", store_offboardings_usage(store)},
         {"accounts", store_accounts_usage(store)},
+        {"certificate_names", {certificate_names_count(store), LIMIT_CERTIFICATE_NAMES}},
         {"leavers", get_table_usage(store, OBJECT_LEAVER)},
         {"leavers_without_login", get_share_usage(store, OBJECT_LEAVER, LIMIT_LEAVERS / 2)},
         {"scim_clients", get_table_usage(store, OBJECT_SCIM_CLIENT)},

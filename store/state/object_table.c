@@ -26,6 +26,8 @@ uint32_t object_kind_max(enum object_kind kind)
         [OBJECT_POINT_OWNER] = LIMIT_POINT_OWNERS,
         /* A login stores its account before it removes the placeholder or the account that it replaces. */
         [OBJECT_ACCOUNT] = LIMIT_ACCOUNTS + LIMIT_FORMER_ACCOUNTS + 1,
+        /* The names that are linked to an account do not count against LIMIT_CERTIFICATE_NAMES. */
+        [OBJECT_CERTIFICATE_NAME] = LIMIT_CERTIFICATE_NAMES + LIMIT_ACCOUNTS + LIMIT_FORMER_ACCOUNTS,
         [OBJECT_SCIM_CLIENT] = LIMIT_SCIM_CLIENTS,
         [OBJECT_SCIM_RESOURCE] = LIMIT_SCIM_RESOURCES,
         [OBJECT_SCIM_MEMBER] = LIMIT_SCIM_MEMBERS,

@@ -94,6 +94,7 @@ static const struct mapping mappings[] = {
     {"EVENT_ISSUER_REMOVED", ENTITY, DELETE, "issuer", "name", MEDIUM},
     {"EVENT_ACCOUNT_BOUND", ENTITY, CREATE, "account", "name", LOW},
     {"EVENT_ACCOUNT_REMOVED", ENTITY, DELETE, "account", "name", LOW},
+    {"EVENT_NAME_RELEASED", ENTITY, DELETE, "roles", "member", LOW},
     {"EVENT_USE_RECORDED", ENTITY, UPDATE, "use", "grant_id", INFORMATIONAL},
     {"EVENT_SCIM_CLIENT_CHANGED", ENTITY, UPDATE, "scim_client", "name", LOW},
     {"EVENT_SCIM_CHANGED", ENTITY, UPDATE, "scim_resource", "name", INFORMATIONAL},

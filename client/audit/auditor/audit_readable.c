@@ -12,6 +12,7 @@ static const struct addition {
     {"lapse.v1.Event", "membership"},
     {"lapse.v1.Event", "verification"},
     {"lapse.v1.EventType", "EVENT_MEMBERSHIP_CHANGED"},
+    {"lapse.v1.EventType", "EVENT_NAME_RELEASED"},
     {"lapse.v1.EventType", "EVENT_POINT_ACTIVATED"},
     {"lapse.v1.EventType", "EVENT_VERIFICATION_STARTED"},
     {"lapse.v1.Exposure", "after_revision"},

@@ -319,8 +319,8 @@ const struct cli_command command_issuer_remove = {
 
 EXAMPLES(issuer_free_examples) = {
     {
-        .what = "release the name dev1, because its email address was reassigned to a new employee",
-        .text = "lapse issuer release-name user:dev1 --reason \"another person\"",
+        .what = "release the name clerk1, because its email address was reassigned to a new employee",
+        .text = "lapse issuer release-name user:clerk1 --reason \"another person\"",
         .as = OPERATOR,
         .exit = 3,
     },
@@ -332,11 +332,13 @@ const struct cli_command command_issuer_release_name = {
     .operands_min = 1,
     .operands_max = 1,
     .summary = "release a user name, so that the next user who logs in with it can claim it",
-    .details = "Removes all accounts of the name's previous owner. Companies reuse names and email addresses, so a "
-               "new user with an old name cannot log in until you run this command. First remove all access of the "
-               "name, with `lapse offboard` and then `lapse unlock`. While a role, a rule or a grant from the last "
-               "hour refers to the name, the new user must be linked with `lapse account add`. Requires the operator "
-               "role.",
+    .details =
+        "Removes all accounts of the name's previous owner, and the record that a certificate has used the name. "
+        "Companies reuse names and email addresses, so a "
+        "new user with an old name cannot log in until you run this command. First remove all access of the "
+        "name, with `lapse offboard` and then `lapse unlock`. While a role, a rule or a grant from the last "
+        "hour refers to the name, the new user must be linked with `lapse account add`. Requires the operator "
+        "role.",
     .flags = reason_flags,
     .examples = issuer_free_examples,
     .run = cmd_issuer_remove,

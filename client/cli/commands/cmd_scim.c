@@ -407,8 +407,8 @@ const struct cli_command command_scim_check = {
     .operands_min = 1,
     .operands_max = 1,
     .summary = "compare a SCIM client's users with the cluster's accounts",
-    .details = "A SCIM client disables the account whose id equals the SCIM user's externalId. If the two differ, the "
-               "identity provider reports success, but no account is disabled. The command lists each account that "
+    .details = "A SCIM client disables the account whose id equals the SCIM user's externalId. If the two differ, no "
+               "account is disabled. The command lists each account that "
                "matches no SCIM user, and each account whose state differs between the client and the cluster. The "
                "exit code is 8 if an account is listed, and 6 if there is no account to compare. Requires the "
                "operator or auditor role.",

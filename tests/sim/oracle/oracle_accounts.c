@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/policy/account.h"
 #include "tests/sim/oracle/oracle_governance.h"
 
@@ -50,10 +51,42 @@ static bool is_expected(const struct governance_model *model, struct slice key)
     return false;
 }
 
-/* Checks that a new account does not get the user name of an existing account, unless that user has registered the
- * login's key in advance. */
+/* Returns the position of a certificate's name, or the number of names if no certificate has used it. */
+static uint32_t find_certificate_name(const struct governance_model *model, struct slice name)
+{
+    uint32_t i = 0;
+    while (i < model->n_certificate_names && !slice_equal(slice_str(model->certificate_names[i]), name)) {
+        i++;
+    }
+    return i;
+}
+
+void account_applied(struct governance_model *model, const struct command *command, const struct store *store)
+{
+    if (command->type == COMMAND_RELEASE_NAME) {
+        const uint32_t released = find_certificate_name(model, command->release_name.name);
+        if (released < model->n_certificate_names) {
+            memmove(model->certificate_names[released], model->certificate_names[--model->n_certificate_names], TEXT);
+        }
+    }
+    if (store_level(store) >= LEVEL_SEVENTH && command->login.len == 0 &&
+        slice_starts_with(command->principal, slice_str("user:")) &&
+        find_certificate_name(model, command->principal) == model->n_certificate_names) {
+        model->certificate_names =
+            model_grown(model->certificate_names, model->n_certificate_names, &model->certificate_names_max, TEXT);
+        CHECK(slice_to_cstr(command->principal, model->certificate_names[model->n_certificate_names++], TEXT));
+    }
+}
+
+/* Checks that a new account does not get the user name of an existing account or of a certificate, unless that user has
+ * registered the login's key in advance. */
 static void check_new_account(struct governance_model *model, const struct login *login, uint64_t revision)
 {
+    if (find_certificate_name(model, login->subject) < model->n_certificate_names && !is_expected(model, login->key)) {
+        sim_fail(model->sim, G,
+                 "at revision %" PRIu64 " a new account gets the name %.*s, which a certificate has used", revision,
+                 (int)login->subject.len, (const char *)login->subject.data);
+    }
     for (uint32_t i = 0; i < model->n_accounts; i++) {
         if (belongs_to(&model->accounts[i], login->subject) && !is_expected(model, login->key)) {
             sim_fail(model->sim, G,

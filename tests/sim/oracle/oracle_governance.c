@@ -30,6 +30,7 @@ void governance_model_free(struct governance_model *model)
     free(model->grants);
     free(model->logins);
     free(model->accounts);
+    free(model->certificate_names);
     free(model);
 }
 
@@ -490,6 +491,7 @@ void governance_model_first(struct governance_model *model, uint32_t place, cons
     }
     if (outcome->error.code == LAPSE_OK && !outcome->repeated) {
         login_applied(model, command, store);
+        account_applied(model, command, store);
     }
     model->applied = store_revision(store);
 }

@@ -75,6 +75,9 @@ struct governance_model {
     uint32_t n_logins, logins_max;
     struct seen_account *accounts;
     uint32_t n_accounts, accounts_max;
+    /* The names under which a certificate has committed a write, and which no operator has released since. */
+    char (*certificate_names)[TEXT];
+    uint32_t n_certificate_names, certificate_names_max;
     /* The latest keys with which users who have a certificate are expected to log in. */
     uint8_t expected[16][LOGIN_KEY_BYTES];
     uint32_t n_expected;
@@ -129,6 +132,7 @@ void login_allowed(struct governance_model *model, const struct store *store, st
 
 /* Processes the event of a new or renewed login. */
 void account_login(struct governance_model *model, const struct login *login, uint64_t revision);
+void account_applied(struct governance_model *model, const struct command *command, const struct store *store);
 void account_event(struct governance_model *model, const struct store_event *event);
 
 /* --- oracle_access.c ---------------------------------------------------------------------------------------------- */

@@ -26,6 +26,7 @@ unit_programs += {
     'grants/test_scheduled_grants.c',
     'grants/test_tokens.c',
     'identity/test_accounts.c',
+    'identity/test_certificate_names.c',
     'identity/test_local_domains.c',
     'identity/test_locks.c',
     'identity/test_logins.c',

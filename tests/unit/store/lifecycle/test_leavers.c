@@ -14,6 +14,7 @@
 #include "store/lookup/leaver_lookup.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/scim_lookup.h"
+#include "store/scim_outcomes.h"
 #include "store/state/limits.h"
 #include "tests/unit/store/logins_fixture.h"
 #include "tests/unit/store/points_fixture.h"
@@ -490,6 +491,72 @@ Test(store_leavers, a_dismissed_hold_stays_dismissed_and_the_limit_uses_a_slidin
     disable_many(store, 4, 5);
     expect_eq(leaver_of(store, "user:p4").state, LEAVER_DISABLED);
     expect_eq(leaver_of(store, "user:p5").state, LEAVER_HELD);
+    points_finish(store);
+}
+
+static bool has_scim_user(const struct store *store, unsigned number)
+{
+    return store_object(store, OBJECT_SCIM_RESOURCE, name_of("Users", number)) != NULL;
+}
+
+Test(store_leavers, a_held_deletion_can_be_repeated_from_level_7_and_opens_no_second_hold)
+{
+    for (unsigned run = 0; run < 3; run++) {
+        const bool confirms = run == 0, is_frozen = run == 2;
+        struct hold hold;
+        fixture_use_level(is_frozen ? LEVEL_SIXTH : LEVEL_SEVENTH);
+        struct store *store = store_with_sender();
+        set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 1});
+        disable_many(store, 1, 1);
+        add_account(store, DEV1, "corp", DEV1);
+        put_scim_user(store, 2, DEV1, true);
+        delete_user(store, 2);
+        expect(leaver_of(store, DEV1).state == LEAVER_HELD && has_scim_user(store, 2) == !is_frozen);
+        if (!is_frozen) {
+            delete_user(store, 2);
+            expect(has_scim_user(store, 2));
+            fixture_must(store, by_operator(confirms ? COMMAND_CONFIRM_HOLD : COMMAND_DISMISS_HOLD, "leavers:hr"), T0);
+            advance_time(store, 100);
+            delete_user(store, 2);
+        }
+        expect(!has_scim_user(store, 2) && is_disabled(store, DEV1) == confirms);
+        expect_eq(holds_find(store, slice_str("leavers:hr"), &hold), is_frozen);
+        points_finish(store);
+    }
+}
+
+static bool has_namesake(const struct store *store, const char *user_name, const char *external_id)
+{
+    struct scim_client client;
+    const struct scim_resource user = {.external_name = slice_str(user_name), .external_id = slice_str(external_id)};
+    CHECK(scim_clients_find(store, slice_str("hr"), &client));
+    return store_scim_find_namesake(store, &client, &user).len > 0;
+}
+
+Test(store_leavers, a_user_is_unmatched_if_only_their_name_matches_an_enabled_account)
+{
+    struct store *store = store_with_sender();
+    struct login renamed = login_of("user:renamed", 1, NULL);
+    renamed.issuer_subject = slice_str("00u1");
+    fixture_must(store, put_issuer("partner"), T0);
+    add_account(store, DEV1, "corp", "00u1");
+    add_account(store, "user:dev2@b.example", "corp", "00u2");
+    add_account(store, "user:dev3", "partner", "00u3");
+    fixture_must(store, issuer_command(COMMAND_LOG_IN, renamed), T0);
+    static const char *const namesakes[] = {"dev1", "DEV1", "Dev1@a.example", "renamed", "dev2", "dev2@B.example"};
+    static const char *const others[] = {"dev", "dev2@a.example", "dev3", "@", "a b*"};
+    for (size_t i = 0; i < ARRAY_LEN(namesakes); i++)
+        expect(has_namesake(store, namesakes[i], "nickname") && has_namesake(store, namesakes[i], ""), "%zu", i);
+    for (size_t i = 0; i < ARRAY_LEN(others); i++)
+        expect_not(has_namesake(store, others[i], "nickname"), "%s", others[i]);
+    expect_not(has_namesake(store, "dev1", "00u2"), "the externalId identifies an account");
+    put_scim_user(store, 1, "00u2", true);
+    expect_not(has_namesake(store, "dev2@b.example", "nickname"), "the account belongs to another SCIM user");
+    struct command offboard = {.type = COMMAND_OFFBOARD,
+                               .principal = slice_str("user:ops"),
+                               .offboard = {.subject = slice_str(DEV1), .reason = slice_str("has left")}};
+    fixture_must(store, offboard, T0);
+    expect_not(has_namesake(store, "dev1", "nickname"), "the account has no access");
     points_finish(store);
 }
 
