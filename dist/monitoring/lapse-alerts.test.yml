@@ -217,6 +217,20 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
+  # The finding moves to another node with the leadership.
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_findings{instance="node1",kind="webhook_failing",severity="warning"}', values: 1x2 0x20}
+      - {series: 'lapse_findings{instance="node2",kind="webhook_failing",severity="warning"}', values: 0x2 1x5 0x15}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseWebhookFailing",alertstate="firing"})'
+        eval_time: 4m
+      - expr: 'count(ALERTS{alertname="LapseWebhookFailing",alertstate="firing"})'
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]
+      - expr: 'count(ALERTS{alertname="LapseWebhookFailing",alertstate="firing"})'
+        eval_time: 10m
+
   - interval: 1m
     input_series:
       - {series: 'lapse_webhook_dropped_total{instance="node1"}', values: 0x9 1x60}

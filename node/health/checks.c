@@ -13,6 +13,7 @@
 #include "node/limits.h"
 #include "node/points/leases.h"
 #include "node/shared/member_metrics.h"
+#include "node/webhooks/webhooks.h"
 #include "proto/command/levels.h"
 #include "proto/grant/probe_report.h"
 #include "proto/policy/admin_roles.h"
@@ -306,6 +307,31 @@ static void check_lifecycle(struct collector *collector)
     if (store_operators_spared(collector->store) > 0)
         findings_add(&collector->restricted, FINDING_LAST_OPERATOR_DISABLED, FINDING_CRITICAL, "",
                      "the identity provider has disabled the last operator, who still has access");
+    scim_mapping_add_findings(collector->health->scim_mapping, collector->store, &collector->restricted);
+}
+
+/* Only the leader retries deliveries. A former leader reports that it has skipped an event, without the details. */
+static void check_webhooks(struct collector *collector)
+{
+    const struct diagnosis *diagnosis = collector->diagnosis;
+    struct webhook_state state;
+    char culprit[sizeof "webhook " + LIMIT_POLICY];
+    for (uint32_t i = 0; webhooks_get_state(collector->health->sources.webhooks, i, &state); i++) {
+        (void)snprintf(culprit, sizeof culprit, "webhook %s", state.name);
+        if (state.failure != NULL)
+            findings_add(&collector->restricted, FINDING_WEBHOOK_FAILING, FINDING_WARNING, culprit,
+                         "%s cannot deliver an event that occurred %s ago, and all later events wait: %s", culprit,
+                         format_duration(state.waiting_ms).text, state.failure);
+        if (state.skip_reason != NULL)
+            findings_add(&collector->restricted, FINDING_WEBHOOK_SKIPPED, FINDING_WARNING, culprit,
+                         "%s has skipped events, most recently at revision %" PRIu64 ": %s", culprit,
+                         state.skipped_revision, state.skip_reason);
+    }
+    for (const struct diagnosis_member *member = diagnosis->members; member < diagnosis->members + diagnosis->n_members;
+         member++)
+        if (member->id != diagnosis->self && (member->health.faults & PEER_FAULT_WEBHOOK_SKIPPED) != 0)
+            findings_add_node(&collector->restricted, FINDING_WEBHOOK_SKIPPED, FINDING_WARNING, member->id,
+                              "node %" PRIu64 " has skipped events of a webhook, which its log lists", member->id);
 }
 
 /* --- Enforcement points ------------------------------------------------------------------------------------------- */
@@ -549,6 +575,7 @@ static void check_all(struct collector *collector)
     check_points(collector);
     check_probes(collector);
     check_lifecycle(collector);
+    check_webhooks(collector);
     check_offline_certificates(collector);
     store_visit_role_problems(collector->store, collector->time_ms, EXPIRY_WARNING_MS, add_role, collector);
 }

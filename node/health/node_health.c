@@ -13,6 +13,7 @@
 #include "node/membership/membership.h"
 #include "node/points/leases.h"
 #include "node/shared/member_metrics.h"
+#include "node/webhooks/webhooks.h"
 
 #define REPORT_INTERVAL_MS 1000
 /* An idle node's sync latency becomes unknown after this time, so that a past problem is not reported indefinitely. */
@@ -94,6 +95,15 @@ static bool has_recent_rollback(struct node_health *health)
     return rollbacks > 0 && now_ms - health->rollback_ms < HISTORY_LOST_MS;
 }
 
+static bool has_skipped_webhook_event(const struct node_health *health)
+{
+    struct webhook_state state;
+    for (uint32_t i = 0; webhooks_get_state(health->sources.webhooks, i, &state); i++)
+        if (state.skip_reason != NULL)
+            return true;
+    return false;
+}
+
 static void measure_faults(struct node_health *health)
 {
     struct peer_health *own = &health->own;
@@ -111,6 +121,7 @@ static void measure_faults(struct node_health *health)
         (health->is_disk_copy_on_write ? PEER_FAULT_COPY_ON_WRITE : 0) |
         (disk_monitor_has_missing_files(health->sources.disk) ? PEER_FAULT_FILES_MISSING : 0) |
         (audit_feed_is_unwritable(health->sources.audit) ? PEER_FAULT_AUDIT_UNWRITABLE : 0) |
+        (has_skipped_webhook_event(health) ? PEER_FAULT_WEBHOOK_SKIPPED : 0) |
         (status.is_replaying ? PEER_FAULT_REPLAYING : 0) | (has_recent_rollback(health) ? PEER_FAULT_HISTORY_LOST : 0);
     own->clock_offset_s = clamp_u32(llabs(health->context->time_ahead_ms) / 1000);
     own->certificate_expires_s = certificate_monitor_find_first(health->sources.certificates).until_s;
@@ -358,6 +369,7 @@ struct node_health *node_health_open(const struct core_context *context, const s
     struct node_health *health = mem_calloc(1, sizeof *health);
     health->context = context;
     health->sources = *sources;
+    health->scim_mapping = mem_calloc(1, sizeof *health->scim_mapping);
     health->is_disk_copy_on_write = disk_is_copy_on_write(context->disk);
     side_file_open(&health->lost_points_file, context->disk, "lost-points", LOST_POINTS_BYTES);
     if (lapse_is_ok(side_file_read(&health->lost_points_file, NULL)))
@@ -374,5 +386,6 @@ void node_health_close(struct node_health *health)
 void node_health_free(struct node_health *health)
 {
     point_states_free(&health->points);
+    free(health->scim_mapping);
     free(health);
 }

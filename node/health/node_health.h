@@ -25,6 +25,7 @@ struct health_sources {
     const struct memory_monitor *memory;
     const struct disk_monitor *disk;
     const struct certificate_monitor *certificates;
+    const struct webhooks *webhooks;
 };
 
 /* Reads the lost points from the data directory. Call it before the log is replayed. */

@@ -5,6 +5,7 @@
 #include "node/health/audit_coverage.h"
 #include "node/health/lost_points.h"
 #include "node/health/node_health.h"
+#include "node/health/scim_mapping.h"
 #include "node/shared/side_file.h"
 
 #define HEALTH_SYNC_SAMPLES 5
@@ -56,6 +57,8 @@ struct node_health {
     struct audit_coverage coverage;
     struct audit_loss loss;
     uint64_t revisions[HEALTH_BEHIND_ROUNDS + 1]; /* Element i is the store's revision i comparisons ago. */
+
+    struct scim_mapping *scim_mapping; /* checks.c: each collection of findings continues this scan. */
 
     uint32_t idle_rounds; /* viability.c: rounds since the log last had an uncommitted entry. */
 };

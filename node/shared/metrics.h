@@ -143,7 +143,7 @@
       "Number of events that this node delivered to webhooks")                                                         \
     X(METRIC_WEBHOOK_FAILED, counter, "lapse_webhook_failed_total", "Number of failed webhook delivery attempts")      \
     X(METRIC_WEBHOOK_DROPPED, counter, "lapse_webhook_dropped_total",                                                  \
-      "Number of webhook events dropped after the give-up-after period")                                               \
+      "Number of webhook events skipped without a delivery")                                                           \
     X(METRIC_AUDIT_REVISION, gauge, "lapse_audit_revision", "Revision up to which the audit database is complete")     \
     X(METRIC_AUDIT_LAG, gauge, "lapse_audit_lag_revisions",                                                            \
       "[STABLE] Number of revisions by which the audit database lags behind the store")                                \

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 #include "net/tls/pem_file.h"
 #include "node/config/auxiliary_config.h"
@@ -15,9 +16,10 @@
 #include "store/store.h"
 
 #define SECRET_MIN 24
+/* Standard Webhooks writes a secret as this prefix, followed by the base64 of the key. */
+#define SECRET_PREFIX "whsec_"
 #define TIMEOUT_MS_DEFAULT 10000
 #define TIMEOUT_MS_MAX 60000
-#define GIVE_UP_MS_DEFAULT (24LL * 3600 * 1000)
 #define GIVE_UP_MS_MAX (7LL * 24 * 3600 * 1000)
 
 _Static_assert(STORE_EVENT_LAST < EVENT_TYPES_MAX - 1, "an event type set can hold every type");
@@ -103,12 +105,33 @@ static lapse_result parse_events(const struct setting *setting, const char *valu
 
 /* --- Secret files ------------------------------------------------------------------------------------------------- */
 
+/* Replaces a secret that starts with SECRET_PREFIX with its key. Like the libraries of Standard Webhooks, it accepts
+ * base64 without padding. */
+static lapse_result decode_secret(struct hook_options *hook, struct lapse_error *error)
+{
+    uint8_t text[sizeof hook->secret];
+    size_t len = hook->secret_len - strlen(SECRET_PREFIX);
+    memcpy(text, hook->secret + strlen(SECRET_PREFIX), len);
+    while (len % 4 != 0)
+        text[len++] = '=';
+    const bool is_valid = base64_decode(slice_of(text, len), hook->secret, &hook->secret_len);
+    OPENSSL_cleanse(text, sizeof text);
+    if (is_valid && hook->secret_len >= SECRET_MIN)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "the secret starts with " SECRET_PREFIX ", but the rest is not the base64 of at least %d bytes; "
+                      "copy it again from the receiver",
+                      SECRET_MIN);
+}
+
 static lapse_result read_secret(const struct setting *setting, const char *value, void *config,
                                 struct lapse_error *error)
 {
     struct hook_options *hook = config;
     (void)setting;
     lapse_result result = private_file_read(value, hook->secret, sizeof hook->secret, &hook->secret_len, error);
+    if (lapse_is_ok(result) && slice_starts_with(slice_of(hook->secret, hook->secret_len), slice_str(SECRET_PREFIX)))
+        return decode_secret(hook, error);
     if (lapse_is_ok(result) && hook->secret_len < SECRET_MIN)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the secret must be at least %d bytes long", SECRET_MIN);
     return result;
@@ -172,7 +195,7 @@ static lapse_result get_hook(void *arg, const char *name, uint32_t line, void **
     if (config->hooks == NULL)
         config->hooks = mem_calloc(LIMIT_HOOKS, sizeof config->hooks[0]);
     struct hook_options *hook = *item = &config->hooks[config->n++];
-    *hook = (struct hook_options){.timeout_ms = TIMEOUT_MS_DEFAULT, .give_up_ms = GIVE_UP_MS_DEFAULT};
+    *hook = (struct hook_options){.timeout_ms = TIMEOUT_MS_DEFAULT};
     (void)snprintf(hook->name, sizeof hook->name, "%s", name);
     return lapse_ok();
 }

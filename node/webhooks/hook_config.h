@@ -6,11 +6,12 @@
  *   kind = json                    # or caep: Security Event Tokens (RFC 8417), pushed according to RFC 8935;
  *                                  # or slack, teams: messages for people
  *   events = REQUESTED,REVOKED     # default for json: all except RECEIPTS, USED, USE_RECORDED, SESSION_STARTED/ENDED
- *   secret-file = /etc/lapse/chat.secret    # json: signs each delivery (HMAC-SHA256), 24 to 512 bytes
+ *   secret-file = /etc/lapse/chat.secret    # json: signs each delivery (HMAC-SHA256), 24 to 512 bytes,
+ *                                           # or whsec_ and the base64 of the key
  *   authorization-file = FILE      # the value of an Authorization header
  *   ca-file = FILE                 # CA certificates to trust instead of the system's
  *   timeout = 10s                  # per attempt
- *   give-up-after = 24h            # an event that could not be delivered for this long is skipped and logged
+ *   give-up-after = 24h            # skips an event that could not be delivered for this long; default: never
  *   issuer, audience, signing-key-file      # caep: required; an Ed25519 key in PEM
  *   console = https://lapse.example.org     # slack, teams: the target of links in messages
  */
@@ -37,7 +38,7 @@ struct hook_options {
     char authorization[1024];
     char ca_file[CONFIG_PATH_SIZE];
     int64_t timeout_ms;
-    int64_t give_up_ms;
+    int64_t give_up_ms; /* 0 if events are retried for as long as the audit log has them. */
     char issuer[256], audience[256];
     EVP_PKEY *signing_key;
     char console[HOOK_URL_SIZE]; /* Without a trailing slash. Empty if there is none. */

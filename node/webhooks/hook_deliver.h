@@ -9,6 +9,8 @@
 #include "node/shared/mailbox.h"
 #include "node/webhooks/hook_config.h"
 
+#define HOOK_MESSAGE_SIZE 200
+
 struct hook_delivery {
     struct mail mail; /* The caller sets `run`. */
     struct buf headers, body;
@@ -16,7 +18,7 @@ struct hook_delivery {
     bool taken;             /* The receiver returned 2xx, regardless of the rest of its response. */
     long status;            /* The HTTP status, or 0 without a response. */
     int64_t retry_after_ms; /* The delay that the receiver has requested. */
-    char message[200];
+    char message[HOOK_MESSAGE_SIZE];
 };
 
 struct hook_thread;

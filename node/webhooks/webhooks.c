@@ -20,6 +20,16 @@
 /* If there is nothing to deliver, the cursor is committed only after this many revisions. A restart rescans the
  * revisions since the last commit. */
 #define IDLE_REVISIONS 10000u
+/* It is also committed after this time, so that the audit log's retention does not pass the cursor of a quiet
+ * webhook. */
+#define IDLE_COMMIT_MS (3600 * 1000LL)
+/* Number of attempts that the receiver must reject before an event is skipped. */
+#define REJECTIONS_MAX 3u
+/* A webhook counts as failing after this many attempts, or after any attempt for an event of this age. */
+#define FAILING_ATTEMPTS 3u
+#define FAILING_AGE_MS 60000
+/* Time for which a skipped event is reported. */
+#define SKIP_REPORTED_MS (24 * 3600 * 1000LL)
 #define COMMIT_TIMEOUT_MS 5000
 #define QUERY_TIMEOUT_US (60 * 1000 * 1000ll)
 #define BACKOFF_MS_MIN 500
@@ -51,7 +61,12 @@ struct hook {
     size_t at;         /* Read offset in `batch`. */
     bool has_advanced; /* An event was delivered or dropped since the last commit. */
     uint32_t failures;
-    uint32_t stalls; /* Consecutive failed queries and commits. */
+    uint32_t rejections; /* The failures in which the receiver has rejected the event itself. */
+    /* Boot times of the last commit, and until which the last skipped event is reported. */
+    int64_t committed_ms, skip_reported_until_ms;
+    uint64_t skipped_revision;
+    char failure[HOOK_MESSAGE_SIZE], skip_reason[HOOK_MESSAGE_SIZE]; /* Why the last attempt and that event failed. */
+    uint32_t stalls;                                                 /* Consecutive failed queries and commits. */
     int64_t not_before_ms;
     /* Revision of the event being delivered, whose time is `current_ms`. For a chat message with several events, the
      * revision of the last one. */
@@ -157,6 +172,7 @@ static void commit_cursor(struct hook *hook, uint64_t revision)
                                                            .revision = revision,
                                                            .replaces = find_replaceable_cursor(hook->webhooks)}};
     hook->stage = HOOK_COMMITTING;
+    hook->committed_ms = clock_boot_ms();
     hook->has_advanced = false;
     hook->write = (struct replica_write){.done = on_committed, .owner = hook, .leader_only = true};
     replica_write(hook->context->replica, &hook->write, &command, COMMIT_TIMEOUT_MS);
@@ -187,7 +203,7 @@ static void advance_cursor(struct hook *hook)
 {
     hook->has_advanced = true;
     hook->taken = hook->taken > hook->current ? hook->taken : hook->current;
-    hook->failures = 0;
+    hook->failures = hook->rejections = 0;
     hook->not_before_ms = 0;
     if (hook_is_chat(hook->options)) {
         bool busy = hook->digest.n > hook->digest.n_notes;
@@ -203,9 +219,18 @@ static uint32_t count_in_flight(const struct hook *hook)
     return hook_is_chat(hook->options) ? hook->digest.n : 1;
 }
 
-static void report_dropped(const struct hook *hook, uint32_t n)
+/* Records that `n` events up to this revision will not be delivered. */
+static void record_skip(struct hook *hook, uint32_t n, uint64_t revision, const char *reason)
 {
     metric_add(METRIC_WEBHOOK_DROPPED, n);
+    hook->skip_reported_until_ms = clock_boot_ms() + SKIP_REPORTED_MS;
+    hook->skipped_revision = revision;
+    (void)snprintf(hook->skip_reason, sizeof hook->skip_reason, "%s", reason);
+}
+
+static void report_dropped(struct hook *hook, uint32_t n)
+{
+    record_skip(hook, n, hook->current, hook->delivery.message);
     log_error("webhook: dropped an event; it is still in the audit log", LOG_STR("webhook", hook->options->name),
               LOG_U64("revision", hook->current), LOG_STR("error", hook->delivery.message));
 }
@@ -227,21 +252,38 @@ static void schedule_retry(struct hook *hook)
     int64_t requested_ms = hook->delivery.retry_after_ms;
     requested_ms = requested_ms > RETRY_AFTER_MS_MAX ? RETRY_AFTER_MS_MAX : requested_ms;
     hook->not_before_ms = clock_boot_ms() + (requested_ms > wait_ms ? requested_ms : wait_ms);
-    hook->gather_until_revision = 0; /* Events that arrive meanwhile are added to the message. */
+    /* Events that arrive meanwhile are added to a chat message, unless they might be skipped with it. */
+    if (hook->rejections == 0)
+        hook->gather_until_revision = 0;
+    memcpy(hook->failure, hook->delivery.message, sizeof hook->failure);
     metric_add(METRIC_WEBHOOK_FAILED, 1);
     if (hook->failures++ % LOG_EVERY == 0)
         log_warn("webhook: delivery failed; will retry", LOG_STR("webhook", hook->options->name),
                  LOG_U64("revision", hook->current), LOG_STR("error", hook->delivery.message));
 }
 
+/* Returns true if the status concerns the event itself. After any other failure, the next event would fail too. */
+static bool is_rejection(long status)
+{
+    return status == 400 || status == 413 || status == 422;
+}
+
+static bool must_give_up(const struct hook *hook)
+{
+    const int64_t give_up_ms = hook->options->give_up_ms;
+    return hook->rejections >= REJECTIONS_MAX ||
+           (give_up_ms != 0 && context_time_ms(hook->context) - hook->current_ms > give_up_ms);
+}
+
 static void on_delivered(struct mail *mail)
 {
     struct hook *hook = CONTAINER_OF(mail, struct hook, delivery.mail);
     hook->stage = HOOK_IDLE;
+    hook->rejections += is_rejection(hook->delivery.status);
     if (hook->delivery.taken) {
         metric_add(METRIC_WEBHOOK_DELIVERED, count_in_flight(hook));
         advance_cursor(hook);
-    } else if (context_time_ms(hook->context) - hook->current_ms > hook->options->give_up_ms) {
+    } else if (must_give_up(hook)) {
         drop_delivery(hook);
     } else {
         schedule_retry(hook);
@@ -349,6 +391,7 @@ static void on_core_response(struct mail *mail)
         log_error("webhook: skipping undelivered events that the audit database no longer retains",
                   LOG_STR("webhook", hook->options->name), LOG_U64("first", hook->job.cursor),
                   LOG_U64("last", hook->job.revision));
+        record_skip(hook, 1, hook->job.revision, "the audit log no longer has the events");
         hook->batch_revision = hook->job.revision;
     } else {
         /* A timeout without new events is normal. A database that lags or lacks records is reported. */
@@ -395,7 +438,7 @@ static void reset_hook(struct hook *hook)
     hook_digest_clear(&hook->digest);
     hook->gather_until_revision = 0;
     hook->has_advanced = false;
-    hook->failures = 0;
+    hook->failures = hook->rejections = 0;
 }
 
 /* Commits the cursor if necessary, or queries the next batch. Events that are collected for a chat message (`digest`)
@@ -408,7 +451,8 @@ static void finish_batch(struct hook *hook)
     if (!known) {
         commit_cursor(hook, hook->start);
     } else if (hook->digest.n == 0 && hook->taken > done &&
-               (hook->has_advanced || hook->taken - done > IDLE_REVISIONS)) {
+               (hook->has_advanced || hook->taken - done > IDLE_REVISIONS ||
+                clock_boot_ms() - hook->committed_ms > IDLE_COMMIT_MS)) {
         commit_cursor(hook, hook->taken);
     } else if (clock_boot_ms() >= hook->quiet_until_ms) {
         hook->taken = hook->taken > done ? hook->taken : done;
@@ -468,6 +512,7 @@ static void create_hooks(struct webhooks *webhooks, const struct hooks_config *c
         hook->webhooks = webhooks;
         hook->context = webhooks->context;
         hook->options = &config->hooks[i];
+        hook->committed_ms = clock_boot_ms();
         buf_init(&hook->batch, LIMIT_MESSAGE_OUT);
         buf_init(&hook->delivery.headers, LIMIT_HEADER_BYTES);
         buf_init(&hook->delivery.body, LIMIT_MESSAGE_OUT);
@@ -555,6 +600,22 @@ void webhooks_housekeep(struct webhooks *webhooks)
     metric_set(METRIC_WEBHOOKS, installed);
     if (webhooks->replaced && !webhooks->context->is_closing)
         replace_when_idle(webhooks);
+}
+
+bool webhooks_get_state(const struct webhooks *webhooks, uint32_t i, struct webhook_state *state)
+{
+    if (i >= webhooks->config.n)
+        return false;
+    const struct hook *hook = &webhooks->hooks[i];
+    const int64_t age_ms = context_time_ms(hook->context) - hook->current_ms;
+    const bool is_failing = hook->failures >= FAILING_ATTEMPTS || (hook->failures > 0 && age_ms >= FAILING_AGE_MS);
+    *state =
+        (struct webhook_state){.name = hook->options->name,
+                               .failure = is_failing ? hook->failure : NULL,
+                               .waiting_ms = age_ms,
+                               .skip_reason = clock_boot_ms() < hook->skip_reported_until_ms ? hook->skip_reason : NULL,
+                               .skipped_revision = hook->skipped_revision};
+    return true;
 }
 
 void webhooks_close(struct webhooks *webhooks)

@@ -30,6 +30,18 @@ lapse_result webhooks_open(const struct core_context *context, struct audit *aud
 void webhooks_reload(struct webhooks *webhooks);
 /* Advances all webhooks. */
 void webhooks_housekeep(struct webhooks *webhooks);
+
+/* The problems of one webhook at this node. The strings are valid until the core loop continues. */
+struct webhook_state {
+    const char *name;
+    const char *failure;     /* Why deliveries keep failing, or NULL. Only the leader delivers. */
+    int64_t waiting_ms;      /* With `failure`, the age of the event that is being retried. */
+    const char *skip_reason; /* Why an event was skipped within the last day and since the last reload, or NULL. */
+    uint64_t skipped_revision;
+};
+/* Fills the state of webhook `i`. Returns false if there are no more webhooks. */
+bool webhooks_get_state(const struct webhooks *webhooks, uint32_t i, struct webhook_state *state);
+
 /* Stops the threads. Call it before the database and the mailbox are closed. */
 void webhooks_close(struct webhooks *webhooks);
 void webhooks_free(struct webhooks *webhooks);

@@ -24,6 +24,7 @@ enum peer_fault {
     PEER_FAULT_AUDIT_UNWRITABLE = 1024, /* Audit records are waiting, because its writes fail or hang. */
     PEER_FAULT_REPLAYING = 2048,        /* The node has not applied the Raft log with which it has started. */
     PEER_FAULT_COPY_ON_WRITE = 4096,    /* Its data directory is on a copy-on-write file system. */
+    PEER_FAULT_WEBHOOK_SKIPPED = 8192,  /* As the leader, it has recently skipped an event of a webhook. */
 };
 
 struct peer_health {

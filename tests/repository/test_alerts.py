@@ -95,6 +95,8 @@ OWN_ALERTS = {
         "probe_inconclusive": "LapseProbeInconclusive",
         "quota_used": "LapseQuotaNearlyUsed",
         "revocation_pending": "LapseRevocationOpen",
+        "webhook_failing": "LapseWebhookFailing",
+        "webhook_skipped": "LapseWebhookEventsDropped",
     },
 }
 # A reboot must not page an operator. An exposure or a pending revocation must do so if it lasts, even after a restore.

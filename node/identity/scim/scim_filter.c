@@ -212,7 +212,9 @@ static bool compare_value(const struct node *node, const json_t *value)
 {
     const char *have = json_is_boolean(value) ? (json_is_true(value) ? "true" : "false") : json_string_value(value);
     const char *want = json_string_value(node->value);
-    if (node->op == OP_PR || (want == NULL && node->op <= OP_NE))
+    if (node->op == OP_PR) /* An empty string is not present (RFC 7644, 3.4.2.2). */
+        return value != NULL && (have == NULL || *have != '\0');
+    if (want == NULL && node->op <= OP_NE)
         return (value != NULL) == (node->op != OP_EQ);
     if (have == NULL || want == NULL)
         return node->op == OP_NE;
@@ -243,6 +245,8 @@ static bool node_matches(const struct node *node, const json_t *object)
     if (node->op == OP_NOT)
         return !node_matches(node->left, object);
     const json_t *value = node->attribute == NULL ? NULL : json_object_get(object, node->attribute->name);
+    if (json_is_array(value) && json_array_size(value) == 0)
+        value = NULL; /* An empty list is unassigned (RFC 7643, 2.5). */
     /* A list matches if one of its elements does. */
     for (size_t i = 0; i < (json_is_array(value) ? json_array_size(value) : 1); i++) {
         const json_t *one = json_is_array(value) ? json_array_get(value, i) : value;

@@ -90,8 +90,9 @@ struct scim_draft {
 /* Initializes a draft from the stored resource, or an empty one if `resource` is NULL. */
 void scim_draft_init(struct scim_draft *draft, enum scim_type type, const struct scim_resource *resource);
 void scim_draft_free(struct scim_draft *draft);
-/* Applies the body of a POST or a PUT. If it omits active, externalId or members, these are unchanged. After a failure
- * of this or the next function, the draft contains all valid parts of the request. */
+/* Applies the body of a POST or a PUT. If it omits active, externalId or members, these are unchanged. Null clears any
+ * attribute except active. After a failure of this or the next function, the draft contains all valid parts of the
+ * request. */
 bool scim_draft_replace(struct scim_draft *draft, const json_t *body, struct scim_error *error);
 /* Applies the body of a PATCH. `remove` of members with a value removes only those members, as Entra and authentik
  * intend, although RFC 7644 would remove all. */

@@ -199,7 +199,8 @@ static bool change_attribute(struct scim_draft *draft, enum verb verb, const str
         return true;
     if (strcmp(attribute->name, "members") == 0)
         return change_members(draft, verb, path, value, error);
-    if (verb == VERB_REMOVE || json_is_null(value))
+    /* Null and an empty array both mean that the attribute has no value (RFC 7643, 2.5). */
+    if (verb == VERB_REMOVE || count_of(value) == 0)
         value = NULL;
     if (attribute->type == SCIM_COMPLEX) {
         change_complex(draft->attributes, verb, path, value);
@@ -218,10 +219,8 @@ static bool change_attribute(struct scim_draft *draft, enum verb verb, const str
 
 /* --- Requests ----------------------------------------------------------------------------------------------------- */
 
-/* Applies each member of `values`, whose key is an attribute's path. Entra uses keys such as "name.givenName". With
- * `skips_null`, null values are ignored. */
-static bool change_each(struct scim_draft *draft, enum verb verb, const json_t *values, bool skips_null,
-                        struct scim_error *error)
+/* Applies each member of `values`, whose key is an attribute's path. Entra uses keys such as "name.givenName". */
+static bool change_each(struct scim_draft *draft, enum verb verb, const json_t *values, struct scim_error *error)
 {
     const char *key;
     json_t *value;
@@ -231,7 +230,7 @@ static bool change_each(struct scim_draft *draft, enum verb verb, const json_t *
         return scim_fail(error, 400, "invalidValue", "the attributes must be a JSON object");
     json_object_foreach ((json_t *)(uintptr_t)values, key, value) {
         struct scim_path path;
-        if ((skips_null && json_is_null(value)) || !scim_path_parse(draft->type, key, &path, &ignored))
+        if (!scim_path_parse(draft->type, key, &path, &ignored))
             continue;
         ok &= change_attribute(draft, verb, &path, value, ok ? error : &ignored);
         scim_filter_free(path.filter);
@@ -251,7 +250,7 @@ bool scim_draft_replace(struct scim_draft *draft, const json_t *body, struct sci
     for (const struct scim_attribute *attribute = scim_attributes(draft->type); attribute->name != NULL; attribute++)
         if (strcmp(attribute->name, "active") != 0 && strcmp(attribute->name, "externalId") != 0)
             json_object_del(draft->attributes, attribute->name);
-    return change_each(draft, VERB_REPLACE, body, true, error) && has_name(draft, error);
+    return change_each(draft, VERB_REPLACE, body, error) && has_name(draft, error);
 }
 
 static bool apply_operation(struct scim_draft *draft, const json_t *operation, struct scim_error *error)
@@ -269,7 +268,7 @@ static bool apply_operation(struct scim_draft *draft, const json_t *operation, s
         return scim_fail(error, 400, "invalidPath", "path must be a string");
     if (json_string_length(target) == 0)
         return verb == VERB_REMOVE ? scim_fail(error, 400, "noTarget", "the remove operation requires a path")
-                                   : change_each(draft, verb, value, false, error);
+                                   : change_each(draft, verb, value, error);
     if (!scim_path_parse(draft->type, json_string_value(target), &path, error))
         return false;
     bool ok = value == NULL && verb != VERB_REMOVE && path.attribute != NULL && path.attribute->is_strict

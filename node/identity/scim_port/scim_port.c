@@ -167,7 +167,9 @@ static void set_response(struct scim_exchange *exchange, json_t *json)
     if (json == NULL) {
         json = scim_error_json(&exchange->error);
         exchange->status = exchange->error.status;
-        exchange->link[0] = exchange->location[0] = '\0';
+        exchange->location[0] = '\0';
+        if (!exchange->keeps_access)
+            exchange->link[0] = '\0';
     }
     exchange->text = json_is_null(json) ? NULL : json_dumps(json, JSON_COMPACT);
     json_decref(json);
@@ -187,7 +189,7 @@ static enum MHD_Result send_response(struct scim_exchange *exchange)
     const char *const headers[][2] = {
         {exchange->location[0] != '\0' ? MHD_HTTP_HEADER_LOCATION : NULL, exchange->location},
         {exchange->link[0] != '\0' ? MHD_HTTP_HEADER_LINK : NULL, exchange->link},
-        {is_transient ? MHD_HTTP_HEADER_RETRY_AFTER : NULL, "1"},
+        {is_transient ? MHD_HTTP_HEADER_RETRY_AFTER : NULL, exchange->keeps_access ? "60" : "1"},
         {exchange->status == 401 ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL,
          "Bearer realm=\"lapse\", Basic realm=\"lapse\""},
         {exchange->status == 405 ? MHD_HTTP_HEADER_ALLOW : NULL, !is_about_resources(exchange) ? "GET"

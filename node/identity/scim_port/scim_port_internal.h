@@ -1,5 +1,5 @@
 /* Private declarations shared by the SCIM port's server (scim_port.c), its calls to the core (scim_core_calls.c), and
- * its methods (scim_reading.c, scim_writing.c). */
+ * its methods (scim_reading.c, scim_writing.c, scim_removals.c). */
 #ifndef LAPSE_NODE_IDENTITY_SCIM_PORT_SCIM_PORT_INTERNAL_H
 #define LAPSE_NODE_IDENTITY_SCIM_PORT_SCIM_PORT_INTERNAL_H
 
@@ -56,7 +56,8 @@ struct scim_exchange {
     /* Number of group members read. Above SCIM_MANY_MEMBERS, the request holds the port's mutex `large`. */
     size_t members;
     struct scim_error error;
-    char *text; /* The body, or NULL. */
+    bool keeps_access; /* The error is that a leaver keeps access, so a retry fails until an operator has acted. */
+    char *text;        /* The body, or NULL. */
     char location[SCIM_BASE_SIZE + 16 + SCIM_ID_LEN], link[SCIM_BASE_SIZE + 64 + 3 * LIMIT_PRINCIPAL];
 };
 
@@ -81,6 +82,13 @@ bool scim_fetch_members(struct scim_exchange *exchange, struct slice group, stru
 json_t *scim_get(struct scim_exchange *exchange, struct slice id);
 json_t *scim_list(struct scim_exchange *exchange);
 json_t *scim_receipts(struct scim_exchange *exchange);
+
+/* scim_removals.c */
+/* Fails with 503 or 400 if a user that the request has deactivated or deleted keeps access. */
+bool scim_verify_leaver(struct scim_exchange *exchange, const struct scim_resource *user);
+/* Removes each user whose account the mapping misses from `ids`, which lists members to remove, and then sets
+ * `unmatched` to an error. Returns false only if the store cannot be read. */
+bool scim_drop_unmatched(struct scim_exchange *exchange, struct buf *ids, struct scim_error *unmatched);
 
 /* scim_writing.c: handles POST, PUT, PATCH and DELETE, and sets the status. Returns JSON null for a response without a
  * body. */

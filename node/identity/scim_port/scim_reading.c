@@ -9,6 +9,7 @@
 #include "node/limits.h"
 #include "node/identity/scim_port/scim_port_internal.h"
 #include "proto/model.h"
+#include "store/scim_outcomes.h"
 
 /* Maximum number of items that one read of the store copies. */
 #define RESOURCES_PER_READ 256u
@@ -322,11 +323,12 @@ static void read_receipts(const struct store *store, const struct scim_client *c
     json_t *list = json_array();
     bool is_stored = leaver.barrier != 0 && store_barrier_get(store, leaver.barrier, &barrier) &&
                      store_barrier_receipts(store, leaver.barrier, add_receipt, list);
-    const char *access = leaver.state < LEAVER_DISABLED ? "active"
-                         : leaver.person.len == 0       ? "no account"
-                         : leaver.ending                ? "pending"
-                         : is_stored                    ? access_by(&barrier)
-                                                        : "unknown";
+    const struct scim_resource user = {.external_name = leaver.external_name, .external_id = leaver.id};
+    const char *access = store_scim_leaver_outcome(store, client, &user) != SCIM_COMPLETE ? "active"
+                         : leaver.person.len == 0                                         ? "no account"
+                         : leaver.ending                                                  ? "pending"
+                         : is_stored                                                      ? access_by(&barrier)
+                                                                                          : "unknown";
     receipts->json = json_pack("{s:s%, s:s, s:o, s:s, s:I, s:I, s:i, s:o}", "externalId", leaver.id.data, leaver.id.len,
                                "state", states[leaver.state], "since", time_json(leaver.since_ms), "access", access,
                                "barrier", (json_int_t)leaver.barrier, "grants", (json_int_t)barrier.grants, "points",

@@ -6,7 +6,10 @@
  * LIMIT_SCIM_MEMBERS_PER_COMMAND members. Changes that remove access come first. If the cluster fails in between, the
  * response is 503, and a retry completes the request.
  *
- * As an exception, a request that disables a user still disables the user if the rest of the request is invalid. */
+ * As an exception, a request that disables a user still disables the user if the rest of the request is invalid.
+ *
+ * The response is an error if a user whom the request disables, deletes or removes from a group keeps that access. All
+ * other changes of the request then remain in effect. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -131,11 +134,30 @@ static bool only_disable(struct scim_exchange *exchange, const struct scim_draft
     return ok;
 }
 
+/* Verifies the result of a request for a user, which is the user's deletion or the encoded resource `value`. An empty
+ * `value` means that the user is unchanged. */
+static bool verify_user(struct scim_exchange *exchange, const struct buf *value, const struct scim_resource *was)
+{
+    struct scim_resource now = {0};
+    if (is_method(exchange, "DELETE"))
+        return scim_verify_leaver(exchange, was);
+    if (value->len == 0)
+        return !was->inactive || scim_verify_leaver(exchange, was);
+    CHECK(scim_resource_read(buf_slice(value), &now));
+    if (!now.inactive)
+        return true;
+    /* A request that also changes the externalId disables both accounts. */
+    const bool disables_former =
+        was->revision != 0 && !was->inactive && !slice_equal(was->external_id, now.external_id);
+    return scim_verify_leaver(exchange, &now) && (!disables_former || scim_verify_leaver(exchange, was));
+}
+
 /* `was` is the stored resource, or has only a name if the resource is new. Members are removed under the group's
  * previous name. */
 static bool change_resource(struct scim_exchange *exchange, const json_t *body, const struct scim_resource *was)
 {
     struct scim_draft draft;
+    struct scim_error unmatched = {0};
     struct buf value, members[2];
     bool deletes = is_method(exchange, "DELETE");
     buf_init(&value, SIZE_MAX);
@@ -147,15 +169,24 @@ static bool change_resource(struct scim_exchange *exchange, const json_t *body, 
               ((is_method(exchange, "PATCH") ? scim_draft_patch : scim_draft_replace)(&draft, body, &exchange->error) &&
                plan_put(exchange, &draft, was, &value));
     ok = ok && plan_members(exchange, &draft, scim_id_of(was->name), members) &&
-         (was->revision == 0 || commit_members(exchange, was->name, &members[0], false));
-    ok = ok && (deletes ? scim_commit(exchange, &(struct command){.type = COMMAND_DELETE_SCIM_RESOURCE,
-                                                                  .delete_scim_resource.name = was->name})
-                        : commit_put(exchange, &value, was));
+         (was->revision == 0 || (scim_drop_unmatched(exchange, &members[0], &unmatched) &&
+                                 commit_members(exchange, was->name, &members[0], false)));
+    /* An unmatched member stays in the group, which also stays, so that a retry removes the member. */
+    if (ok && deletes && unmatched.status == 0)
+        ok = scim_commit(
+            exchange, &(struct command){.type = COMMAND_DELETE_SCIM_RESOURCE, .delete_scim_resource.name = was->name});
+    else if (ok && !deletes)
+        ok = commit_put(exchange, &value, was);
     if (!ok && draft.disables && was->revision != 0 && (exchange->error.status == 400 || exchange->error.status == 409))
         ok = only_disable(exchange, &draft, was, &value);
     ok = ok && commit_members(exchange, was->name, &members[1], true);
     if (deletes && exchange->type == SCIM_USERS)
         link_receipts(exchange, was->external_id);
+    ok = ok && (exchange->type != SCIM_USERS || verify_user(exchange, &value, was));
+    if (ok && unmatched.status != 0) {
+        exchange->error = unmatched;
+        ok = false;
+    }
     scim_draft_free(&draft);
     buf_free(&members[1]);
     buf_free(&members[0]);

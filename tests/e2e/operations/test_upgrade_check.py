@@ -82,6 +82,27 @@ def test_the_rules_refuse_exactly_the_files_that_the_new_agent_rejects(machine):
         assert (bool(refusal), "the new agent requires" in refusal) == (is_rejected, is_rejected), (proxy, choice)
 
 
+def test_the_rules_refuse_exactly_the_webhook_secrets_that_the_new_node_rejects(machine):
+    config, webhooks, secret = (machine.root / "etc/lapse" / name for name in ("lapsed.conf", "hooks.conf", "secret"))
+    (machine.root / "usr/sbin").mkdir()
+    (machine.root / "usr/sbin/lapsed").symlink_to(LAPSED)
+    shutil.copy(ROOT / "dist/lapsed.service", machine.root / "lib/systemd/system")
+    run("systemctl", "--root", machine.root, "enable", "lapsed")
+    run(LAPSE, "pki", "issue", "lapse/node/1", "--host", "localhost", "--dir", machine.pki)
+    config.write_text(
+        f"[node]\nid = 1\ndata-dir = {machine.root}/data\n[tls]\ncertificate = {machine.pki}/1.pem\n"
+        f"key = {machine.pki}/1.key\nca-file = {machine.pki}/ca.pem\n[webhooks]\nfile = {webhooks}\n"
+    )
+    webhooks.write_text(f"[a]\nurl = https://a.example\n[b]\nurl = https://b.example\nsecret-file = {secret}\n")
+    secret.touch(0o600)
+    valid = "not-base64-" * 3, "whsec_" + "A" * 32 + "\r\n", "whsec_" + "A" * 43, "whsec_" + "A" * 43 + "=\n"
+    invalid = "whsec_" + "A" * 28, "whsec_" + "A" * 33, "whsec_" + "B" * 43, "whsec_" + "not-base64-" * 4
+    for text in valid + invalid:
+        secret.write_text(text)
+        checked = run(LAPSED, "--config", config, "--check-config", check=False)
+        assert ("whsec_" in checked.stderr, "whsec_" in machine.check()) == (text in invalid,) * 2, checked.stderr
+
+
 def test_only_the_upgrade_of_an_agent_in_use_is_checked(machine):
     machine.configure("")
     assert machine.check() == ""

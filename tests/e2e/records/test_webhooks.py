@@ -41,7 +41,7 @@ class Webhooks(unittest.TestCase):
         """Starts three nodes with these webhook settings."""
         cluster = Cluster()
         secret, file, key = cluster.dir / "secret", cluster.dir / "webhooks.conf", cluster.dir / "caep.pem"
-        secret.write_text(SECRET + "\n")
+        secret.write_text(f"whsec_{base64.b64encode(SECRET.encode()).decode()}\n")
         subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True, capture_output=True)
         for private in (secret, key):
             private.chmod(0o600)
@@ -135,17 +135,45 @@ class Webhooks(unittest.TestCase):
             "an idle webhook must not block the node's shutdown",
         )
 
-    def test_rejected_delivery_is_retried_until_it_succeeds(self):
-        self.receiver.answer = lambda path, attempt: 503 if attempt < 2 else 200
-        cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\n")
-        grant = cluster.request_active()
-        self.end(cluster, grant)
-        eventually("the third attempt arrives", lambda: len(self.receiver.events()) == 3)
-        self.assertEqual(
-            len({event["id"] for event in self.receiver.events()}), 1, "all attempts must carry the same event and ID"
+    def test_only_a_rejection_skips_an_event_and_failures_are_findings(self):
+        """The path of each webhook is the status that its receiver returns at first."""
+
+        def list_findings():
+            findings = cluster.call("operator", "Cluster", "Status", cluster.leader()).findings
+            return {(each.name, each.culprit) for each in findings if each.category == "webhook"}
+
+        def list_subjects(status):
+            return [event["subject"] for event in self.receiver.events(f"/{status}")]
+
+        rejecting, failing = (400, 413, 422), (401, 403, 404, 410, 500, 503)
+        cluster = self.cluster(
+            "".join(f"[{status}]\nurl = {{url}}/{status}\nevents = REVOKED\n" for status in rejecting + failing)
         )
-        eventually("the delivery is counted", lambda: self.counted(cluster, "delivered") == 1)
-        self.assertEqual(self.counted(cluster, "failed"), 2)
+        self.receiver.answer = (
+            lambda path, attempt: 204 if int(path[1:]) in rejecting and attempt >= 3 else int(path[1:])
+        )
+        first, second = cluster.request_active(), cluster.request_active()
+        self.end(cluster, first)
+        self.end(cluster, second)
+        skipped = {("webhook_skipped", f"webhook {status}") for status in rejecting}
+        expected = skipped | {("webhook_failing", f"webhook {status}") for status in failing}
+        eventually("each webhook has its finding", lambda: list_findings() == expected)
+
+        self.receiver.answer = lambda path, attempt: 204
+        eventually("all deliveries succeed", lambda: self.counted(cluster, "delivered") == 3 + 2 * len(failing))
+        for status in rejecting:
+            self.assertEqual(list_subjects(status), [first.id] * 3 + [second.id])
+        for status in failing:
+            self.assertEqual(list_subjects(status), [first.id] * (len(list_subjects(status)) - 1) + [second.id])
+            self.assertEqual(len({event["id"] for event in self.receiver.events(f"/{status}")}), 2)
+        self.assertEqual((list_findings(), self.counted(cluster, "dropped")), (skipped, len(rejecting)))
+        self.assertEqual(self.counted(cluster, "failed"), len(self.receiver.got) - 6 - 2 * len(failing))
+
+        leader = cluster.leader()
+        eventually("another node leads", lambda: self.leader_has_changed(cluster, leader))
+        eventually(
+            "it reports the skipped events", lambda: list_findings() == {("webhook_skipped", f"node {leader.id}")}
+        )
 
     def test_deliveries_survive_the_leaders_death_at_least_once(self):
         cluster = self.cluster("[chat]\nurl = {url}/chat\nevents = REVOKED\n")
@@ -235,6 +263,7 @@ class Webhooks(unittest.TestCase):
         for node in cluster.nodes:
             self.assertNotIn("token-in-it", node.log())
             self.assertNotIn(SECRET, node.log())
+            self.assertNotIn("whsec_", node.log())
 
     def test_caep_reports_the_end_of_a_session_as_a_signed_token(self):
         cluster = self.cluster(

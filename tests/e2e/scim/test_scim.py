@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import json
+import re
 import shlex
 import signal
 import socket
@@ -155,7 +156,8 @@ class Scim(ScimCase):
         self.operator("lifecycle", "set", limits[2], "2")
         self.addCleanup(self.operator, *limits)
         responses = [entra.set_active(user, False) for user in users]
-        self.assertEqual([(response.status, response.body["active"]) for response in responses], [(200, False)] * 4)
+        self.assertEqual([response.status for response in responses], [200, 200, 503, 503])
+        self.assertEqual(entra.set_active(users[3], False).status, 503)
         self.assertEqual(
             [entra.receipts(response)["state"] for response in responses], ["disabled", "disabled", "held", "held"]
         )
@@ -164,6 +166,7 @@ class Scim(ScimCase):
         self.assertIn("user:clerk4", self.operator(*show))
         self.operator(*confirm)
         self.assertEqual({self.leavers()[f"sub-{name}"] for name in names}, {"LEAVER_DISABLED"})
+        self.assertIs(entra.set_active(users[3], False).body["active"], False)
         eventually("there are receipts", lambda: self.cluster.lapse("operator", *receipts, code=None).returncode == 0)
         self.assertEqual(entra.send("DELETE", f"/Users/{users[0]}").status, 204)
         self.assertEqual(entra.send("GET", f"/Users/{users[0]}").status, 404)
@@ -179,6 +182,56 @@ class Scim(ScimCase):
         self.assertEqual([each.send("GET", "/Users").status for each in (entra, second, third)], [401, 401, 200])
         self.operator(*remove)
         self.assertEqual(third.send("GET", "/Users").status, 401)
+
+    def test_a_wrong_mapping_fails_each_removal_of_access_and_disables_no_namesake(self):
+        def has_finding(severity):
+            return re.search(
+                rf"\n{severity} .*SCIM client nicknames .* user:mapped", self.operator("cluster", "status")
+            )
+
+        sender, person = self.sender(OktaWizard, "nicknames"), self.log_in("mapped", "dba")
+        user, newcomer = (sender.create(name, externalId=name) for name in ("mapped", "newcomer"))
+        group = sender.create_group("dba", members=[{"value": user}, {"value": newcomer}])
+        self.assertTrue(has_finding("WARNING"))
+        for _ in range(2):
+            for response in (
+                sender.put(f"/Groups/{group}", members=None),
+                sender.send("DELETE", f"/Groups/{group}"),
+                sender.set_active(user, False),
+                sender.send("DELETE", f"/Users/{user}"),
+            ):
+                self.assertEqual(response.status, 400)
+                self.assertIn("lapse scim check nicknames", response.body["detail"])
+        self.assertEqual((sender.members(group), sender.receipts(response)["access"]), ({user}, "active"))
+        self.assertTrue(has_finding("CRITICAL"))
+        person.lapse("list")
+        self.assertEqual(sender.set_active(newcomer, False).status, 200)
+        self.assertEqual(sender.send("DELETE", f"/Users/{newcomer}").status, 204)
+
+        self.assertEqual(sender.put(f"/Users/{user}", externalId="sub-mapped").status, 200)
+        self.assertIn("is disabled", person.log_in("--issuer", "corp", code=None))
+        self.assertEqual(
+            [sender.send("DELETE", path).status for path in (f"/Groups/{group}", f"/Users/{user}")], [204] * 2
+        )
+        self.assertNotIn("nicknames", self.operator("cluster", "status"))
+
+    def test_a_held_leaver_fails_until_the_dismissal_and_then_opens_no_new_hold(self):
+        sender, names = self.sender(Entra, "dismissed"), ("first", "deactivated", "deleted")
+        people, users = [self.log_in(name, "dba") for name in names], [sender.create(name) for name in names]
+        self.operator("lifecycle", "set", "--leavers", "1")
+        self.addCleanup(self.operator, "lifecycle", "set", "--leavers", "10")
+
+        def send_both():
+            return sender.set_active(users[1], False).status, sender.send("DELETE", f"/Users/{users[2]}").status
+
+        self.assertEqual(sender.set_active(users[0], False).status, 200)
+        self.assertEqual([send_both(), send_both()], [(503, 503)] * 2)
+        self.operator("lifecycle", "dismiss", "leavers:dismissed")
+        eventually("the hold is processed", lambda: "LEAVER_HELD" not in self.leavers().values())
+        self.assertEqual([send_both(), send_both()], [(200, 204), (200, 404)])
+        self.assertNotIn("leavers:dismissed", self.operator("lifecycle", "show"))
+        for person in people[1:]:
+            person.lapse("list")
 
     def test_roles_are_removed_after_the_configured_delay_with_an_audit_record(self):
         okta = self.sender(Okta, "retires")
@@ -200,7 +253,8 @@ class Scim(ScimCase):
         sender, node = self.sender(Authentik, "last"), self.cluster.nodes[0]
         self.operator("account", "add", "user:operator", "corp", "sub-operator")
         user = sender.create("operator")
-        self.assertEqual(sender.receipts(sender.set_active(user, False))["state"], "last operator")
+        response = sender.set_active(user, False)
+        self.assertEqual((response.status, sender.receipts(response)["state"]), (503, "last operator"))
         self.assertIn("LAST OPERATOR", self.operator("scim", "leavers"))
         eventually(
             "the log and the metric report the last operator",

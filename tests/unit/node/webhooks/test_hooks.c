@@ -320,6 +320,35 @@ Test(hooks, revocation_subscribers_also_receive_bulk_revocations)
     expect_str_eq(config.hooks[0].console, "https://lapse.example.org/x");
 }
 
+Test(hooks, a_standard_webhooks_secret_is_decoded_and_events_are_retried_without_a_time_limit)
+{
+    static const struct {
+        const char *secret, *key; /* `key` is NULL if the secret is rejected. */
+    } cases[] = {
+        {"whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3\n", "0123456789abcdef01234567"},
+        {"whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3OA==\r\n", "0123456789abcdef012345678"},
+        {"whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3OA", "0123456789abcdef012345678"},
+        {"MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3", "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"},
+        {"whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY="},
+        {"whsec_this-secret-is-long-enough-but-not-base64"},
+        {"whsec_"},
+    };
+    write_files();
+    write_file("hooks.conf", "[a]\nurl = https://x\nsecret-file = secret\n", 0644);
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct lapse_error error;
+        write_file("secret", cases[i].secret, 0600);
+        expect_eq(lapse_is_ok(hooks_config_read("hooks.conf", &config, &error)), cases[i].key != NULL, "case %zu", i);
+        if (cases[i].key == NULL) {
+            expect_not_null(strstr(error.message, "not the base64 of at least 24 bytes"), "%s", error.message);
+            continue;
+        }
+        expect(slice_equal(slice_of(config.hooks[0].secret, config.hooks[0].secret_len), slice_str(cases[i].key)));
+        expect_eq(config.hooks[0].give_up_ms, 0);
+        hooks_config_free(&config);
+    }
+}
+
 Test(hooks, wrong_settings_are_refused_with_their_line)
 {
     static const struct {

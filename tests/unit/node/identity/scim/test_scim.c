@@ -60,7 +60,11 @@ Test(scim, a_remove_of_one_member_leaves_the_others)
         {OPERATIONS("{'op':'add','path':'members','value':{'value':'" U8 "'}},{'op':'remove','path':'members'}"), "{}",
          true},
         {"{'displayName':'dba','members':[{'value':'" U8 "','display':'dev2'}]}", "{'" U8 "':true}", true},
-        {"{'displayName':'dba','members':null}", "{}"},
+        {"{'displayName':'dba','members':null}", "{}", true},
+        {"{'displayName':'dba','members':[]}", "{}", true},
+        {"{'displayName':'dba'}", "{}"},
+        {OPERATIONS("{'op':'replace','value':{'members':null}}"), "{}", true},
+        {OPERATIONS("{'op':'add','path':'members','value':null}"), "{}"},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct scim_error error;
@@ -90,6 +94,8 @@ Test(scim, active_may_be_a_string_and_only_unambiguous_values_change_it)
                     "`work`].value','value':'a'},{'op':'Replace','path':'emails[type eq `work`].value','value':'b'}"),
          DEV1("'active':false,'emails':[{'type':'work','value':'b'}]")},
         {"{'userName':'dev1'}", DEV1("'active':false")},
+        {"{'userName':'dev1','active':null,'name':null,'emails':[],'externalId':null}",
+         "{'userName':'dev1','active':false}"},
         {"{'id':'7','meta':{},'userName':'dev1','active':true,'password':'secret','groups':[]}", DEV1("'active':true")},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -139,6 +145,7 @@ Test(scim, filters_match_as_the_rfc_specifies)
         {"userName gt \"dev\" and userName le \"dev1\" and userName sw \"\\u0064\"", 1},
         {"manager eq \"x\"", 0},
         {"title eq null and title ne \"x\"", 1},
+        {"displayName pr", 0},
         {"userName eq", -1},
         {"userName eq \"dev1", -1},
         {"userName pr and", -1},
@@ -146,7 +153,7 @@ Test(scim, filters_match_as_the_rfc_specifies)
         {"((((((((userName pr))))))))", -1},
         {"userName pr)", -1},
     };
-    json_t *user = parse_json("{'userName':'Dev1','externalId':'x1','active':false,"
+    json_t *user = parse_json("{'userName':'Dev1','externalId':'x1','active':false,'displayName':'',"
                               "'emails':[{'type':'work','value':'a@b'},{'type':'home','value':'c@d'}]}");
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct scim_error error;
@@ -155,4 +162,17 @@ Test(scim, filters_match_as_the_rfc_specifies)
         scim_filter_free(filter);
     }
     json_decref(user);
+}
+
+Test(scim, an_empty_list_equals_null_in_a_filter)
+{
+    static const char *const matching[] = {"members eq null", "not (members pr)", "not (members ne null)"};
+    json_t *group = parse_json("{'displayName':'dba','members':[]}");
+    for (size_t i = 0; i < ARRAY_LEN(matching); i++) {
+        struct scim_error error;
+        struct scim_filter *filter = scim_filter_parse(SCIM_GROUPS, matching[i], &error);
+        expect(filter != NULL && scim_filter_matches(filter, group), "%s", matching[i]);
+        scim_filter_free(filter);
+    }
+    json_decref(group);
 }
