@@ -32,7 +32,7 @@ lapse_result line_file_read(const char *path, line_file_cb on_line, void *arg, e
         return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : code, "cannot read %s: %s", path, strerror(errno));
     buf_init(&line, LIMIT_CONFIG_FILE);
     lapse_result result = lapse_ok();
-    while (lapse_is_ok(result) && !feof(file)) {
+    while (lapse_is_ok(result) && !feof(file) && !ferror(file)) {
         number++;
         result = read_line(file, &line, &cause);
         const struct slice text = split_trim(buf_slice(&line));
