@@ -52,5 +52,7 @@
 /* Maximum number of refused statements that can cause an error in the server's log after a session's last admitted
  * statement. The proxy terminates a session that would exceed it. */
 #define LIMIT_STATEMENTS_SUBSTITUTES 16u
+/* Depth up to which the statement log searches strings within strings for passwords. */
+#define LIMIT_PG_STRING_DEPTH 16u
 
 #endif

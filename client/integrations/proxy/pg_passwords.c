@@ -1,166 +1,186 @@
-/* Tokenizes like PostgreSQL's scanner, as far as quotes and comments require. For example, "password '" in a comment
- * does not start a string. https://www.postgresql.org/docs/current/sql-syntax-lexical.html */
+/* A string can contain SQL or a connection string, so the value of each string is searched in turn. Each value refers
+ * to the text that contains it, which maps the range of a password back to the statement. */
 #include "client/integrations/proxy/pg_passwords.h"
 
-#include <ctype.h>
-#include <strings.h>
+#include <stdlib.h>
 
 #include "base/check.h"
+#include "client/integrations/proxy/limits.h"
+#include "client/integrations/proxy/pg_conninfo.h"
+#include "client/integrations/proxy/pg_tokens.h"
 
-enum token_kind { TOKEN_END, TOKEN_WORD, TOKEN_STRING, TOKEN_BODY, TOKEN_OTHER };
-
-struct token {
-    enum token_kind kind;
-    size_t begin, end;             /* The token's range, including its quotes. */
-    size_t inner_begin, inner_end; /* For STRING and BODY ($$...$$): the range without the quotes. */
+struct redaction {
+    struct slice text;
+    struct buf *out;
+    size_t copied; /* The text before this position has been appended or omitted. */
+    bool has_redacted;
+    bool is_uncertain; /* An omitted range may be something other than a password. */
 };
 
-static uint8_t byte_at(struct slice text, size_t i)
+/* The statement, or the value of a string within it. */
+struct level {
+    struct redaction *redaction;
+    const struct level *outer; /* NULL for the statement. */
+    struct slice text;
+    size_t begin;            /* The position of `text` in the outer text, if `positions` is NULL. */
+    const size_t *positions; /* See pg_token_decode. */
+    unsigned depth;
+    bool is_quoted;  /* The text is within single quotes, so a quote in it needs an escape. */
+    bool is_certain; /* The server takes the passwords that are found in the text as passwords. */
+};
+
+/* The kind of the current statement, which its first two words determine. */
+enum statement { AT_START, AFTER_VERB, IN_ROLE, IN_FOREIGN_OBJECT, IN_SUBSCRIPTION, ELSEWHERE };
+
+/* --- Output ------------------------------------------------------------------------------------------------------- */
+
+static size_t find_in_statement(const struct level *level, size_t position)
 {
-    return i < text.len ? text.data[i] : '\0';
+    for (; level->outer != NULL; level = level->outer)
+        position = level->positions != NULL ? level->positions[position] : level->begin + position;
+    return position;
 }
 
-static bool is_word_byte(uint8_t byte)
+static void copy_until(struct redaction *redaction, size_t end)
 {
-    return isalnum(byte) || byte == '_' || byte >= 0x80;
+    if (end > redaction->copied)
+        CHECK(
+            lapse_is_ok(buf_append(redaction->out, redaction->text.data + redaction->copied, end - redaction->copied)));
 }
 
-/* --- Tokens ------------------------------------------------------------------------------------------------------- */
-
-static size_t skip_comment(struct slice text, size_t i)
+static void replace_range(const struct level *level, size_t begin, size_t end, const char *replacement)
 {
-    unsigned depth = 0;
-    if (byte_at(text, i) == '-') {
-        while (i < text.len && text.data[i] != '\n' && text.data[i] != '\r')
-            i++;
-        return i;
-    }
-    do {
-        bool opens = byte_at(text, i) == '/' && byte_at(text, i + 1) == '*',
-             closes = byte_at(text, i) == '*' && byte_at(text, i + 1) == '/';
-        depth += opens;
-        depth -= closes;
-        i += opens || closes ? 2 : 1;
-    } while (depth > 0 && i < text.len);
-    return i < text.len ? i : text.len;
+    struct redaction *redaction = level->redaction;
+    copy_until(redaction, find_in_statement(level, begin));
+    CHECK(lapse_is_ok(buf_append(redaction->out, replacement, strlen(replacement))));
+    redaction->copied = find_in_statement(level, end);
+    redaction->has_redacted = true;
+    redaction->is_uncertain |= !level->is_certain;
 }
 
-static size_t skip_blanks(struct slice text, size_t i)
+static void hide_range(void *level, size_t begin, size_t end)
 {
-    while (i < text.len) {
-        bool comment = (text.data[i] == '-' && byte_at(text, i + 1) == '-') ||
-                       (text.data[i] == '/' && byte_at(text, i + 1) == '*');
-        if (comment)
-            i = skip_comment(text, i);
-        else if (isspace(text.data[i]))
-            i++;
-        else
-            break;
-    }
-    return i;
+    replace_range(level, begin, end, "...");
 }
 
-/* `i` is the position after the opening quote. The end of a truncated statement also terminates the string. */
-static void read_string(struct slice text, size_t i, uint8_t quote, bool escapes, struct token *token)
+static void hide_string(struct level *level, const struct pg_token *token)
 {
-    token->inner_begin = i;
-    for (; i < text.len; i++) {
-        if (escapes && text.data[i] == '\\')
-            i++;
-        else if (text.data[i] == quote && byte_at(text, i + 1) == quote)
-            i++;
-        else if (text.data[i] == quote)
-            break;
-    }
-    token->inner_end = i < text.len ? i : text.len;
-    token->end = i < text.len ? i + 1 : text.len;
+    if (level->is_quoted)
+        hide_range(level, token->inner_begin, token->inner_end);
+    else
+        replace_range(level, token->begin, token->end, "'...'");
 }
 
-/* Reads $$...$$ or $name$...$name$. Returns false if the token is a parameter. */
-static bool read_body(struct slice text, struct token *token)
+/* --- Statements --------------------------------------------------------------------------------------------------- */
+
+static enum statement advance_statement(enum statement statement, const struct level *level, const struct pg_sql *sql,
+                                        const struct pg_token *token)
 {
-    size_t i = token->begin + 1;
-    while (is_word_byte(byte_at(text, i)))
-        i++;
-    if (byte_at(text, i) != '$' || isdigit(byte_at(text, token->begin + 1)))
-        return false;
-    size_t tag = i + 1 - token->begin;
-    token->inner_begin = i + 1;
-    const uint8_t *end = memmem(text.data + i + 1, text.len - i - 1, text.data + token->begin, tag);
-    token->inner_end = end == NULL ? text.len : (size_t)(end - text.data);
-    token->end = end == NULL ? text.len : token->inner_end + tag;
-    token->kind = TOKEN_BODY;
-    return true;
-}
-
-/* Reads a word, or a string with a prefix such as E'...' or U&'...'. */
-static void read_word(struct slice text, struct token *token)
-{
-    size_t i = token->begin;
-    uint8_t letter = text.data[i] | 0x20;
-    while (is_word_byte(byte_at(text, i)) || byte_at(text, i) == '$')
-        i++;
-    size_t quote = i + (letter == 'u' && byte_at(text, i) == '&');
-    token->kind = TOKEN_WORD;
-    token->end = i;
-    if (i != token->begin + 1 || byte_at(text, quote) != '\'')
-        return;
-    token->kind = TOKEN_STRING;
-    read_string(text, quote + 1, '\'', letter == 'e', token);
-}
-
-static struct token next_token(struct slice text, size_t i)
-{
-    struct token token = {.kind = TOKEN_OTHER, .begin = skip_blanks(text, i)};
-    uint8_t first = byte_at(text, token.begin);
-    token.end = token.begin + 1;
-    if (token.begin >= text.len) {
-        token = (struct token){.kind = TOKEN_END, .begin = text.len, .end = text.len};
-    } else if (first == '\'') {
-        token.kind = TOKEN_STRING;
-        read_string(text, token.begin + 1, '\'', false, &token);
-    } else if (first == '"') {
-        read_string(text, token.begin + 1, '"', false, &token);
-    } else if (is_word_byte(first) && !isdigit(first)) {
-        read_word(text, &token);
-    } else if (first == '$') {
-        (void)read_body(text, &token);
-    }
-    return token;
-}
-
-/* --- Passwords ---------------------------------------------------------------------------------------------------- */
-
-static bool is_word(struct slice text, const struct token *token, const char *const *words)
-{
-    size_t len = token->end - token->begin;
-    for (; token->kind == TOKEN_WORD && *words != NULL; words++)
-        if (strlen(*words) == len && strncasecmp(*words, (const char *)text.data + token->begin, len) == 0)
-            return true;
-    return false;
-}
-
-/* The position within a statement. Its first two words determine whether it can set a password. */
-enum position { AT_START, AFTER_VERB, IN_ROLE, ELSEWHERE };
-
-static enum position next_position(enum position position, struct slice text, const struct token *token, bool in_body)
-{
-    /* In a PL/pgSQL body, a statement also starts after these keywords. */
-    static const char *const starts[] = {"begin", "then", "else", "loop", NULL};
-    static const char *const verbs[] = {"create", "alter", NULL}, *const objects[] = {"role", "user", "group", NULL};
-    if ((token->kind == TOKEN_OTHER && text.data[token->begin] == ';') || (in_body && is_word(text, token, starts)))
+    static const struct {
+        const char *word;
+        enum statement from, to;
+    } steps[] = {{"create", AT_START, AFTER_VERB},
+                 {"alter", AT_START, AFTER_VERB},
+                 {"role", AFTER_VERB, IN_ROLE},
+                 {"user", AFTER_VERB, IN_ROLE},
+                 {"group", AFTER_VERB, IN_ROLE},
+                 {"server", AFTER_VERB, IN_FOREIGN_OBJECT},
+                 {"foreign", AFTER_VERB, IN_FOREIGN_OBJECT},
+                 {"subscription", AFTER_VERB, IN_SUBSCRIPTION}};
+    /* In PL/pgSQL, a statement also starts after these keywords. */
+    static const char *const starts[] = {"begin", "then", "else", "loop"};
+    if (token->kind == PG_TOKEN_OTHER && sql->text.data[token->begin] == ';')
         return AT_START;
-    if (position == AT_START && is_word(text, token, verbs))
-        return AFTER_VERB;
-    if (position == AFTER_VERB && is_word(text, token, objects))
-        return IN_ROLE;
-    return position == IN_ROLE ? IN_ROLE : ELSEWHERE;
+    if (statement == IN_ROLE || statement == IN_FOREIGN_OBJECT || statement == IN_SUBSCRIPTION)
+        return statement;
+    for (size_t i = 0; i < ARRAY_LEN(starts) && level->outer != NULL; i++)
+        if (pg_token_is_word(sql, token, starts[i]))
+            return AT_START;
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++)
+        if (steps[i].from == statement && pg_token_is_word(sql, token, steps[i].word))
+            return steps[i].to;
+    return ELSEWHERE;
 }
 
-static void append_range(struct buf *out, struct slice text, size_t from, size_t to)
+/* The value of a NAME, a STRING or a BODY. */
+struct value {
+    struct slice text;
+    size_t *positions; /* NULL, or an allocation that also holds `text`. The caller frees it. */
+};
+
+static struct value read_value(const struct pg_sql *sql, const struct pg_token *token)
 {
-    /* pg_passwords.h specifies the required capacity. */
-    CHECK(lapse_is_ok(buf_append(out, text.data + from, to - from)));
+    const size_t len = token->inner_end - token->inner_begin;
+    if (!token->is_encoded)
+        return (struct value){slice_of(sql->text.data + token->inner_begin, len), NULL};
+    size_t *positions = mem_calloc(len + 1, sizeof *positions + 1);
+    uint8_t *bytes = (uint8_t *)(positions + len + 1);
+    return (struct value){slice_of(bytes, pg_token_decode(sql, token, bytes, positions)), positions};
+}
+
+/* The name of an option can be quoted. */
+static bool names_secret(const struct pg_sql *sql, const struct pg_token *token)
+{
+    if (token->kind == PG_TOKEN_WORD)
+        return pg_conninfo_is_secret(slice_of(sql->text.data + token->begin, token->end - token->begin));
+    if (token->kind != PG_TOKEN_NAME)
+        return false;
+    const struct value name = read_value(sql, token);
+    const bool is_secret = pg_conninfo_is_secret(name.text);
+    free(name.positions);
+    return is_secret;
+}
+
+static void search_value(struct level *level);
+
+/* NOLINTNEXTLINE(misc-no-recursion): LIMIT_PG_STRING_DEPTH bounds the recursion. */
+static void search_string(const struct level *outer, const struct pg_sql *sql, const struct pg_token *token,
+                          bool is_connection)
+{
+    const struct value value = read_value(sql, token);
+    search_value(&(struct level){.redaction = outer->redaction,
+                                 .outer = outer,
+                                 .text = value.text,
+                                 .begin = token->inner_begin,
+                                 .positions = value.positions,
+                                 .depth = outer->depth + 1,
+                                 .is_quoted = outer->is_quoted || token->kind == PG_TOKEN_STRING,
+                                 .is_certain = outer->is_certain && is_connection});
+    free(value.positions);
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): as above. */
+static void search_sql(struct level *level)
+{
+    const struct pg_sql sql = pg_sql_of(level->text);
+    struct pg_token previous = {.kind = PG_TOKEN_OTHER};
+    enum statement statement = AT_START;
+    bool is_uescape = false;
+    for (struct pg_token token = pg_token_next(&sql, 0); token.kind != PG_TOKEN_END;
+         token = pg_token_next(&sql, token.end)) {
+        if (is_uescape || (previous.is_unicode && pg_token_is_word(&sql, &token, "uescape"))) {
+            is_uescape = !is_uescape; /* The two tokens of this clause belong to `previous`. */
+            continue;
+        }
+        const bool is_string = token.kind == PG_TOKEN_STRING || token.kind == PG_TOKEN_BODY;
+        if (is_string && (statement == IN_ROLE || statement == IN_FOREIGN_OBJECT) && names_secret(&sql, &previous)) {
+            hide_string(level, &token);
+            /* A foreign table can have expressions, in which the name may be that of a type. */
+            level->redaction->is_uncertain |= statement == IN_FOREIGN_OBJECT;
+        } else if (is_string && level->depth < LIMIT_PG_STRING_DEPTH) {
+            search_string(level, &sql, &token,
+                          statement == IN_SUBSCRIPTION && pg_token_is_word(&sql, &previous, "connection"));
+        }
+        statement = advance_statement(statement, level, &sql, &token);
+        previous = token;
+    }
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): as above. */
+static void search_value(struct level *level)
+{
+    if (!pg_conninfo_find_passwords(level->text, hide_range, level))
+        search_sql(level);
 }
 
 /* Returns true if the server certainly sees the same tokens. The meaning of a backslash depends on settings and
@@ -173,37 +193,23 @@ static bool is_plain(struct slice text)
     return true;
 }
 
-/* Returns false if a redacted string may not be a password. In PL/pgSQL, the keywords that start a statement can also
- * be names. */
-static bool redact_passwords(struct slice text, bool in_body, struct buf *out)
+static bool finish_redaction(struct redaction *redaction)
 {
-    static const char *const password[] = {"password", NULL};
-    size_t copied = 0;
-    bool after_password = false, has_redacted = false, certain = true;
-    enum position position = AT_START;
-    for (struct token token = next_token(text, 0); token.kind != TOKEN_END; token = next_token(text, token.end)) {
-        bool quoted = token.kind == TOKEN_STRING || token.kind == TOKEN_BODY;
-        if (quoted && after_password && position == IN_ROLE) {
-            append_range(out, text, copied, token.begin);
-            CHECK(lapse_is_ok(buf_append(out, "'...'", 5)));
-            has_redacted = true;
-            copied = token.end;
-        } else if (token.kind == TOKEN_BODY && !in_body) {
-            append_range(out, text, copied, token.inner_begin);
-            certain = redact_passwords(slice_of(text.data + token.inner_begin, token.inner_end - token.inner_begin),
-                                       true, out) &&
-                      certain;
-            copied = token.inner_end;
-        }
-        after_password = is_word(text, &token, password);
-        position = next_position(position, text, &token, in_body);
-    }
-    if (text.len > 0)
-        append_range(out, text, copied, text.len);
-    return certain && (!has_redacted || (!in_body && is_plain(text)));
+    copy_until(redaction, redaction->text.len);
+    return !redaction->has_redacted || (!redaction->is_uncertain && is_plain(redaction->text));
 }
 
 bool pg_hide_passwords(struct slice text, struct buf *out)
 {
-    return redact_passwords(text, false, out);
+    struct redaction redaction = {.text = text, .out = out};
+    search_sql(&(struct level){.redaction = &redaction, .text = text, .is_certain = true});
+    return finish_redaction(&redaction);
+}
+
+bool pg_hide_passwords_in_value(struct slice value, struct buf *out)
+{
+    struct redaction redaction = {.text = value, .out = out};
+    const struct level statement = {.redaction = &redaction, .text = value};
+    search_value(&(struct level){.redaction = &redaction, .outer = &statement, .text = value, .depth = 1});
+    return finish_redaction(&redaction);
 }

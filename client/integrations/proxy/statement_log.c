@@ -349,7 +349,7 @@ static uint32_t read_number(struct slice *rest, size_t size)
 }
 
 /* Binary values are written in bytea's hex format. */
-static json_t *value_of(struct slice value, bool binary)
+static json_t *encode_value(struct slice value, bool binary)
 {
     if (!binary)
         return text_of(value);
@@ -361,9 +361,20 @@ static json_t *value_of(struct slice value, bool binary)
     return made;
 }
 
+/* Clears `*shows_all` if it redacts a password. The binary format of a string is its text, so it is also searched. */
+static json_t *value_of(struct slice value, bool binary, bool *shows_all)
+{
+    struct buf redacted;
+    buf_init(&redacted, PG_REDACTED_SIZE(value.len));
+    *shows_all &= pg_hide_passwords_in_value(value, &redacted);
+    json_t *encoded = encode_value(value.len == 0 ? value : buf_slice(&redacted), binary);
+    buf_free(&redacted);
+    return encoded;
+}
+
 /* Decodes values in the format of Bind: the formats (none means all text, and one applies to all), then each value with
  * its length. Returns fewer values if the data was truncated. */
-static json_t *values_of(struct slice bound)
+static json_t *values_of(struct slice bound, bool *shows_all)
 {
     json_t *values = json_array();
     uint32_t n_formats = read_number(&bound, 2);
@@ -376,8 +387,8 @@ static json_t *values_of(struct slice bound)
             binary = read_number(&formats, 2) == 1;
         if (len != UINT32_MAX && len > bound.len)
             break;
-        (void)json_array_append_new(values,
-                                    len == UINT32_MAX ? json_null() : value_of(slice_of(bound.data, len), binary));
+        (void)json_array_append_new(values, len == UINT32_MAX ? json_null()
+                                                              : value_of(slice_of(bound.data, len), binary, shows_all));
         if (len != UINT32_MAX)
             bound = slice_of(bound.data + len, bound.len - len);
     }
@@ -461,12 +472,13 @@ static json_t *pack_statement(struct statement_lines *lines, const char *grant, 
                    values_line = choose_reference(lines, statement->values, statement->values_line);
     const struct slice text = text_line > 0 ? abbreviate_text(statement->text) : statement->text;
     struct buf escaped;
-    buf_init(&escaped, 4 * text.len + 16);
+    buf_init(&escaped, PG_REDACTED_SIZE(text.len));
     bool shows_all = pg_hide_passwords(text, &escaped); /* True if only passwords were redacted. */
     json_t *line =
         json_pack("{s:s,s:o,s:I,s:o}", "grant", grant, "statement", text_of(buf_slice(&escaped)), "us",
                   (json_int_t)statement->took_us, statement->failed ? "error" : "result", text_of(statement->result));
-    json_t *values = statement->values.len > 0 && values_line == 0 ? values_of(statement->values) : NULL;
+    bool shows_values = true;
+    json_t *values = statement->values.len > 0 && values_line == 0 ? values_of(statement->values, &shows_values) : NULL;
     bool is_truncated = statement->len > statement->text.len;
     if (text_line > 0)
         (void)json_object_set_new(line, "statement_line", json_integer((json_int_t)text_line));
@@ -479,7 +491,7 @@ static json_t *pack_statement(struct statement_lines *lines, const char *grant, 
     if (is_truncated)
         (void)json_object_set_new(line, "bytes", json_integer(statement->len));
     note_missing(line, is_truncated || !shows_all, "text", &lines->gaps.truncated);
-    note_missing(line, values_line == 0 && json_array_size(values) < statement->n_values, "values",
+    note_missing(line, values_line == 0 && (json_array_size(values) < statement->n_values || !shows_values), "values",
                  &lines->gaps.values);
     note_missing(line, statement->copied > statement->data.len, "data", &lines->gaps.data);
     buf_free(&escaped);

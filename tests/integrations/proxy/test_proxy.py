@@ -592,14 +592,17 @@ class ProxyTest(ProxyCase):
         grant = self.grant()
         session = self.session()
         session.ask("select 'find me'")
-        session.ask("alter role current_user password 'secret'")
+        session.ask("alter role current_user password 'secret'\n'secret'")
+        session.ask("do $$begin execute 'alter role current_user password ''secret'' '; end$$")
+        session.ask("select length('host=billing password=secret'), length('postgresql://a:secret@billing')")
         session.ask("select 1/0")
         self.revoke(grant)
         lines = [json.loads(line) for line in self.proxy.statements.read_text().splitlines()]
         own = [line for line in lines if line["backend"] == session.pid]
         self.assertEqual({line["grant"] for line in own}, {grant})
         self.assertEqual(
-            [line.get("result", line.get("error")) for line in own][1:], ["SELECT 1", "ALTER ROLE", "22012"]
+            [line.get("result", line.get("error")) for line in own][1:],
+            ["SELECT 1", "ALTER ROLE", "DO", "SELECT 1", "22012"],
         )
         self.assertNotIn("secret", str(own))
         evidence = self.cluster.lapse("auditor", "evidence", grant, code=None).stdout

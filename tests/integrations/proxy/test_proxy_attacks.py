@@ -94,6 +94,14 @@ class AttackTest(ProxyCase):
             self.assertEqual(" incomplete: 2 without values, 1 without data" in evidence, kept == "no", evidence)
             self.assertIn("The evidence is complete" if kept == "yes" else "The evidence is not complete", evidence)
 
+        # A connection string is redacted as a value too, and the line shows the omission.
+        self.grant()
+        client, conninfo = self.raw(), b"host=billing password=secret"
+        value = struct.pack("!HHI", 0, 1, len(conninfo)) + conninfo + struct.pack("!H", 0)
+        client.ask((b"P", b"\0select $1::text\0\0\0"), (b"B", b"\0\0" + value), (b"E", b"\0" * 5), (b"S", b""))
+        line = eventually("the statement is logged", lambda: self.lines_of(client))[-1]
+        self.assertEqual((line["values"], line["missing"]), (["host=billing password=..."], ["values"]))
+
     def test_user_of_another_users_token_is_identified(self):
         requested = self.cluster.grants(
             "dev2",

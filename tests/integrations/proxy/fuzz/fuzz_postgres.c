@@ -45,7 +45,7 @@ static void on_statement(void *arg, const struct pg_statement *statement)
     struct connection *connection = arg;
     struct buf shown;
     CHECK(statement->took_us >= 0 && statement->text.len <= statement->len);
-    buf_init(&shown, 4 * statement->text.len + 16); /* The same capacity as in statement_log.c. */
+    buf_init(&shown, PG_REDACTED_SIZE(statement->text.len));
     (void)pg_hide_passwords(statement->text, &shown);
     CHECK(lapse_is_ok(buf_append(&connection->told, shown.data, shown.len)));
     CHECK(lapse_is_ok(buf_append(&connection->told, statement->result.data, statement->result.len)));

@@ -1,4 +1,5 @@
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/check.h"
 #include "client/integrations/proxy/pg_passwords.h"
@@ -446,7 +447,43 @@ Test(pg_trace, only_passwords_are_redacted)
         {"alter /* a */ user a password -- b\n 'c'", "alter /* a */ user a password -- b\n '...'"},
         {"select 1; create role a password $b$ $$ $b$", "select 1; create role a password '...'"},
         {"do $$begin alter role a password 'b'; end$$", "do $$begin alter role a password '...'; end$$"},
+        {"alter role a password 'b' -- c\n 'd'\n'e' login", "alter role a password '...' login"},
+        {"alter role a password E'b'\n'\\'c' login", "alter role a password '...' login"},
+        {"alter role a password 'b\\'c' login", "alter role a password '...' login"},
+        {"alter role a password 'b\\' valid until 'c'", "alter role a password '...' valid until 'c'"},
+        {"create group a encrypted password U&'!0062' uescape '!'",
+         "create group a encrypted password '...' uescape '!'"},
+        {"alter user mapping for a server b options (set \"password\" 'c', add sslpassword 'd', user 'e')",
+         "alter user mapping for a server b options (set \"password\" '...', add sslpassword '...', user 'e')"},
+        {"create server a foreign data wrapper b options (U&\"p!0061ssword\" UESCAPE '!' 'c')",
+         "create server a foreign data wrapper b options (U&\"p!0061ssword\" UESCAPE '!' '...')"},
+        /* SQL within strings. */
+        {"do 'begin alter role loop password ''b''''c''; end'", "do 'begin alter role loop password ''...''; end'"},
+        {"do $a$begin execute $b$alter role a password $c$d$c$$b$; end$a$",
+         "do $a$begin execute $b$alter role a password '...'$b$; end$a$"},
+        {"do $$begin execute E'alter role a\\npassword \\'b\\''; end$$",
+         "do $$begin execute E'alter role a\\npassword \\'...\\''; end$$"},
+        /* Connection strings. */
+        {"select dblink_connect('user=a password=b\\ c host=d')",
+         "select dblink_connect('user=a password=... host=d')"},
+        {"create subscription a connection ' password = ''b \\'' c'' port=1' publication d",
+         "create subscription a connection ' password = ''...'' port=1' publication d"},
+        {"alter system set primary_conninfo = $$hots=a b sslpassword='c'$$",
+         "alter system set primary_conninfo = $$hots=a b sslpassword='...'$$"},
+        {"select f('user=a pass'\n'word=b'\n'c', E'\\x70assword\\075d', U&'\\+000070assword=e')",
+         "select f('user=a pass'\n'word=...', E'\\x70assword\\075...', U&'\\+000070assword=...')"},
+        {"do 'begin perform f(''password=''''a b''''''); end'", "do 'begin perform f(''password=''''...''''''); end'"},
+        {"select f('postgres://a:b@c@d:1/e?%70assword=f&user=g@h', 'postgresql://a:1?password=b')",
+         "select f('postgres://a:...@d:1/e?%70assword=...&user=g@h', 'postgresql://a:1?password=...')"},
+        {"select f('postgresql://a:cut off", "select f('postgresql://a:..."},
+        /* Other literals stay. */
+        {"update users set password = 'a', b = crypt('c')", "update users set password = 'a', b = crypt('c')"},
+        {"select 'my password=a', 'password=', 'https://a:b@c'",
+         "select 'my password=a', 'password=', 'https://a:b@c'"},
+        {"select 'postgres://a@b:1/c', 'postgres://[::1]:2'", "select 'postgres://a@b:1/c', 'postgres://[::1]:2'"},
         /* A client must not be able to hide a statement. */
+        {"select E'a'\n'\\'; alter role a password ', run(), 'z'",
+         "select E'a'\n'\\'; alter role a password ', run(), 'z'"},
         {"/* password ' */ delete from t /* ' */", "/* password ' */ delete from t /* ' */"},
         {"alter role a; -- password '\ndelete from t -- '", "alter role a; -- password '\ndelete from t -- '"},
         {"select run(password 'delete from t')", "select run(password 'delete from t')"},
@@ -462,18 +499,67 @@ Test(pg_trace, only_passwords_are_redacted)
     }
 }
 
+/* Appends `text` as a string in a random one of SQL's notations. */
+static void append_string(struct buf *out, struct slice text, unsigned depth, unsigned *seed)
+{
+    static const char *const openings[] = {"'", "e'", "U&'"};
+    const unsigned style = (unsigned)rand_r(seed) % 4;
+    const bool is_dollar = style == ARRAY_LEN(openings);
+    expect(lapse_is_ok(is_dollar ? buf_printf(out, "$t%u$", depth) : buf_printf(out, "%s", openings[style])));
+    for (size_t i = 0; i < text.len; i++) {
+        const uint8_t byte = text.data[i];
+        const unsigned roll = (unsigned)rand_r(seed) % 16;
+        if (!is_dollar && roll == 0)
+            expect(lapse_is_ok(buf_printf(out, "' -- '\n'")));
+        if (!is_dollar && style > 0 && (roll == 1 || byte == '\\'))
+            expect(lapse_is_ok(buf_printf(out, style == 1 ? "\\%03o" : "\\%04x", byte)));
+        else
+            expect(lapse_is_ok(buf_printf(out, "%s%c", byte == '\'' && !is_dollar ? "'" : "", byte)));
+    }
+    expect(lapse_is_ok(is_dollar ? buf_printf(out, "$t%u$", depth) : buf_printf(out, "'")));
+}
+
+/* No escape sequence contains ~ or ^, so each remaining ~ is a part of the password. */
+Test(pg_trace, a_password_is_redacted_in_every_notation_of_nested_strings)
+{
+    static const char *const cases[][2] = {{"alter role a password ", "~'~~ \\~"},
+                                           {"select dblink(", "user=a password='~ \\'~~' port=1"},
+                                           {"select dblink(", "postgres://a:~~~~@b/c?password=~~~"}};
+    for (unsigned first_seed = 1; first_seed <= 3000; first_seed++) {
+        unsigned seed = first_seed;
+        struct buf inner, outer;
+        buf_init(&inner, 1 << 20);
+        buf_init(&outer, 1 << 20);
+        expect(lapse_is_ok(buf_printf(&inner, "%s", cases[seed % 3][1])));
+        for (unsigned depth = 0; depth <= first_seed / 3 % 4; depth++) {
+            expect(lapse_is_ok(buf_printf(&outer, "%s", depth == 0 ? cases[first_seed % 3][0] : "begin execute ")));
+            append_string(&outer, buf_slice(&inner), depth, &seed);
+            buf_clear(&inner);
+            expect(lapse_is_ok(buf_printf(&inner, "%.*s; select ^", (int)outer.len, outer.data)));
+            buf_clear(&outer);
+        }
+        (void)pg_hide_passwords(buf_slice(&inner), &outer);
+        expect(memchr(outer.data, '~', outer.len) == NULL && outer.data[outer.len - 1] == '^', "seed %u: %.*s",
+               first_seed, (int)outer.len, outer.data);
+        buf_free(&inner);
+        buf_free(&outer);
+    }
+}
+
 /* With other settings, other encodings or a type named "password", the server may find SQL in or between the strings
  * that are redacted. */
 Test(pg_trace, redaction_of_a_possible_non_password_is_reported)
 {
     static const char *const cases[] = {
-        "select '\\'; alter role a password ', run(), 'z'", "select E'a'\n'\\'; alter role a password ', run(), 'z'",
+        "select '\\'; alter role a password ', run(), 'z''", "select run('password=delete/**/from/**/t')",
+        "create foreign table t (a text default password 'run()') server s",
         "select E'\x95\\','; alter role a password ', run(), 'z'",
         "do $$begin execute (select b from loop alter group by password 'run()'); end$$"};
     struct buf out;
     buf_init(&out, 1000);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++)
         expect(!pg_hide_passwords(slice_str(cases[i]), &out), "%s", cases[i]);
+    expect(pg_hide_passwords(slice_str("alter subscription a connection 'password=b'"), &out));
     expect(pg_hide_passwords(slice_str("begin; alter role a password 'b'; select 'c'"), &out));
     buf_clear(&out);
     expect(pg_hide_passwords(slice_str("select b from loop alter group by password 'run()'"), &out));
