@@ -12,7 +12,7 @@ case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
 
-machine_packages+=(libpam-systemd)
+machine_packages+=(libpam-systemd at cron polkitd)
 machines_begin "${1:-$root/build-packages}"
 say "starting a machine"
 machines_start web1
@@ -92,6 +92,28 @@ begin_service
 revoke
 [ "$(by_systemd)" = 0 ]
 wait || true
+END
+
+say "dev1 cannot hand work to cron, at or a lingering systemd instance, although they are installed later"
+on_machine web1 <<<'apt-get install -q --yes --no-install-recommends at cron polkitd >installed'
+runbook docs/guides/tutorial-ssh.md "Protect ssh and sudo" 2 | grep -F /usr/lib/pam.d/polkit-1 | on_machine web1
+on_machine web1 <<'END'
+. ./functions
+agent_check() { lapse agent --config /etc/lapse/pam-agent.conf --check; }
+commands=('echo "@yearly true" | crontab -' 'echo true | at now + 1 year' 'loginctl --no-ask-password enable-linger')
+agent_check
+ask
+for command in "${commands[@]}"; do ! by_ssh "$command" || exit 1; done
+runuser -u games -- sh -c "${commands[0]}"
+mkdir removed
+mv /etc/{cron,at}.allow /etc/polkit-1/rules.d/*lapse* removed
+systemctl restart polkit
+for command in "${commands[@]}"; do by_ssh "$command"; done
+! agent_check >checked || exit 1
+[ "$(grep -c 'after a revocation' checked) $(grep -c 'starts work of dev1' checked)" = '3 3' ]
+loginctl disable-linger dev1
+until [ -z "$(pgrep -u dev1)" ]; do sleep 0.1; done
+revoke
 END
 
 say "no process remains, and systemd reports no problem"

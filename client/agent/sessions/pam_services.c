@@ -149,7 +149,6 @@ static const struct advice *advice_for(const char *service)
 #define SU                                                                                                             \
     "allows root access without a grant; restrict it to root by adding \"auth requisite pam_deny.so\" after the "      \
     "pam_rootok.so line"
-#define LATER "allows users to schedule jobs that run without a grant; list the permitted users in "
     static const struct advice known[] = {
         {"sudo", "allows root access without a grant; add the lines from pam_lapse(8) before the other lines", false},
         {"sudo-i", "allows root access without a grant; add the same pam_lapse lines as for sudo", false},
@@ -161,9 +160,9 @@ static const struct advice *advice_for(const char *service)
          false},
         {"login", "allows console logins without a grant; keep this as emergency access for when the agent is down",
          true},
-        {"cron", LATER "/etc/cron.allow", true},
-        {"crond", LATER "/etc/cron.allow", true},
-        {"atd", LATER "/etc/at.allow", true},
+        {"cron", NULL, true}, /* scheduled_work.c checks these three. */
+        {"crond", NULL, true},
+        {"atd", NULL, true},
         {NULL, "allows logins without a grant; add the lines from pam_lapse(8) before the other lines", false}};
     const struct advice *advice = known;
     while (advice->service != NULL && strcmp(advice->service, service) != 0)
@@ -182,6 +181,13 @@ static bool requires_grant(const struct checking *checking, const char *service)
 {
     return read_stack(checking->directories, service, "account").requires_lapse ||
            read_stack(checking->directories, service, "auth").requires_lapse;
+}
+
+/* cron and atd authenticate no user, so only the account modules count. */
+bool pam_service_is_restricted(const char *const *directories, const char *service)
+{
+    const struct stack account = read_stack(directories, service, "account");
+    return account.is_closed || account.requires_lapse;
 }
 
 static void count_protected(struct checking *checking, const char *service)
@@ -205,7 +211,7 @@ static void check_service(struct checking *checking, const char *service)
         if (!lacks_session(checking, service))
             return;
         advice = &session;
-    } else if (read_stack(checking->directories, service, "auth").is_closed ||
+    } else if (advice->text == NULL || read_stack(checking->directories, service, "auth").is_closed ||
                read_stack(checking->directories, service, "account").is_closed) {
         return;
     }
