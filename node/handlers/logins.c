@@ -8,6 +8,7 @@
 #include "node/handlers/handlers_internal.h"
 #include "node/membership/endpoints.h"
 #include "proto/api/codec.h"
+#include "proto/command/levels.h"
 #include "proto/lapse/v1/login.pb.h"
 #include "proto/policy/issuer.h"
 #include "proto/policy/login.h"
@@ -153,15 +154,10 @@ static bool keep_groups(const struct core_call *call, struct login *login)
     return true;
 }
 
-/* Selects the groups and encodes the command again with them. */
-static lapse_result replace_groups(struct core_call *call, struct command *command, struct login *login)
+/* Encodes the command again with a modified login. Both structs then refer to the new encoding. */
+static void replace_login(struct core_call *call, struct command *command, struct login *login)
 {
     struct buf value, encoded;
-    if (!choose_groups(call, login) && !(command->type == COMMAND_RENEW_LOGIN && keep_groups(call, login)))
-        return lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED,
-                          "cannot log in: you belong to more than %d groups that roles, rules or eligibilities refer "
-                          "to. An operator can restrict the groups with only_groups in the issuer's document",
-                          LIMIT_LOGIN_GROUPS);
     buf_init(&value, LIMIT_OBJECT_BYTES);
     buf_init(&encoded, LIMIT_COMMAND_BYTES);
     CHECK(lapse_is_ok(login_encode(login, &value)));
@@ -172,6 +168,17 @@ static lapse_result replace_groups(struct core_call *call, struct command *comma
     buf_free(&value);
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), command)));
     CHECK(lapse_is_ok(login_decode(command_get_object(command), false, login, NULL)));
+}
+
+/* Selects the groups and encodes the command again with them. */
+static lapse_result replace_groups(struct core_call *call, struct command *command, struct login *login)
+{
+    if (!choose_groups(call, login) && !(command->type == COMMAND_RENEW_LOGIN && keep_groups(call, login)))
+        return lapse_fail(&call->error, LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot log in: you belong to more than %d groups that roles, rules or eligibilities refer "
+                          "to. An operator can restrict the groups with only_groups in the issuer's document",
+                          LIMIT_LOGIN_GROUPS);
+    replace_login(call, command, login);
     return lapse_ok();
 }
 
@@ -251,6 +258,10 @@ void handle_log_in(struct core_call *call)
     CHECK(lapse_is_ok(command_decode(buf_slice(&call->write.command), &command)));
     if (command.type != COMMAND_LOG_OUT)
         CHECK(lapse_is_ok(login_decode(command_get_object(&command), false, &login, NULL)));
+    if (command.type == COMMAND_LOG_IN && store_level(core_call_store(call)) < LEVEL_SEVENTH) {
+        login.origin = LOGIN_ORIGIN_UNSPECIFIED;
+        replace_login(call, &command, &login);
+    }
     if (command.type != COMMAND_LOG_OUT && !lapse_is_ok(finalize_groups(call, &command, &login)))
         handle_log_in_refused(call);
     else if (command.type == COMMAND_LOG_IN)

@@ -61,6 +61,8 @@ static lapse_result validate_login(const struct login *login, struct lapse_error
         result = stored_claims_validate(login->claims, login->n_claims, error);
     if (lapse_is_ok(result) && login->responsible.len > 0)
         result = person_validate(login->responsible, "responsible", error);
+    if (lapse_is_ok(result) && (unsigned)login->origin > LOGIN_ORIGIN_CONSOLE)
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "origin must be a value of lapse.v1.LoginOrigin");
     return lapse_is_ok(result) ? validate_groups(login, error) : result;
 }
 

@@ -6,6 +6,8 @@
 #include "base/minmax.h"
 #include "proto/grant/grant.h"
 
+enum login_origin { LOGIN_ORIGIN_UNSPECIFIED, LOGIN_ORIGIN_COMMAND_LINE, LOGIN_ORIGIN_CONSOLE };
+
 /* lapse.v1.Login documents the members. Slices are borrowed. */
 struct login {
     struct slice name, key, subject;
@@ -21,6 +23,7 @@ struct login {
     struct slice claims[LIMIT_STORED_CLAIMS]; /* "NAME=VALUE" */
     uint32_t n_claims;
     struct slice responsible;
+    enum login_origin origin;
 };
 
 /* Maximum length of a login's name. The name is "SUBJECT KEY" with the key in hexadecimal, so that a person's logins

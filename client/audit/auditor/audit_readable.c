@@ -22,6 +22,7 @@ static const struct addition {
     {"lapse.v1.Exposure", "lists_presenters"},
     {"lapse.v1.Exposure", "presenters"},
     {"lapse.v1.Issuer", "authorization_parameters"},
+    {"lapse.v1.Login", "origin"},
     {"lapse.v1.Point", "activation_revision"},
     {"lapse.v1.Point", "can_serve"},
     {"lapse.v1.Point", "certificate_expires_ms"},

@@ -491,6 +491,7 @@ static lapse_result store_login(const struct login_attempt *attempt, struct logi
         return result;
     *done = (struct login_done){.until_ms = number_of(login, "until_ms"),
                                 .groups_omitted = (uint32_t)number_of(attempt->response, "groups_omitted")};
+    hash_key(attempt->key, done->key);
     (void)snprintf(done->endpoints, sizeof done->endpoints, "%s", text_of(attempt->described, "endpoints"));
     (void)snprintf(done->subject, sizeof done->subject, "%s", text_of(login, "subject"));
     json_array_foreach (json_object_get(login, "groups"), i, group)

@@ -52,6 +52,7 @@ struct login_done {
     char endpoints[512];
     char subject[257];
     char groups[1024]; /* The user's groups, separated by spaces. */
+    uint8_t key[32];   /* SHA-256 of the login's public key. */
     int64_t until_ms;
     uint32_t groups_omitted;
 };

@@ -131,7 +131,7 @@ struct console_session *session_find_attempt(struct console_sessions *sessions, 
 }
 
 /* Replaces the browser's earlier session. It is terminated immediately if it belongs to another user. A login that may
- * have a password is terminated at the cluster, because the browser can no longer log out of it. */
+ * have a password is terminated at the cluster, because the new session may be another user's. */
 static void replace_session(struct console_session *before, const struct console_session *now)
 {
     entry_generate_secret(before->id);

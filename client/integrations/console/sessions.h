@@ -20,6 +20,7 @@
 #include "client/integrations/console/user_client.h"
 #include "client/cli/login/login.h"
 #include "base/worker_pool.h"
+#include "net/pki/login_certificate.h"
 
 #define SESSION_COOKIE "__Host-lapse"
 
@@ -32,11 +33,13 @@ struct console_session {
     struct login_attempt *attempt;
     struct user_client *user; /* The logged-in user; set in state IN. */
     char subject[LIMIT_PRINCIPAL + 1];
+    uint8_t key[LOGIN_KEY_BYTES];      /* SHA-256 of the login's public key; set in state IN. */
     int64_t used_ms;                   /* CLOCK_BOOTTIME of the last use. */
     int64_t renew_s, ends_s;           /* Unix times of the next certificate renewal, and of the login's expiry. */
     int64_t attempted_s;               /* Unix time of the last attempt to renew; 0 before the first. */
     int64_t replaced_s;                /* Unix time at which the same user logged in again in this browser, or 0. */
     int64_t logout_ms;                 /* CLOCK_BOOTTIME at which the last attempt to log out started. */
+    int64_t user_logout_ms;            /* CLOCK_BOOTTIME at which the user requested the logout, or 0. */
     bool may_have_password;            /* The browser has requested a database password with this login. */
     bool busy;                         /* The session has a task. Only sessions.c writes this member. */
     bool over;                         /* The session must be terminated. */

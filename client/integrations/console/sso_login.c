@@ -132,7 +132,7 @@ void sso_serve_login(struct sso *sso, struct console_exchange *exchange)
 static lapse_result complete_login(const struct session_task *task, struct user_client **user, struct login_done *done,
                                    struct lapse_error *error)
 {
-    const struct console_session *session = task->session;
+    struct console_session *session = task->session;
     char certificate[LOGIN_PATH_SIZE], key[LOGIN_PATH_SIZE], ca_file[LOGIN_PATH_SIZE], members[LOGIN_PATH_SIZE];
     lapse_result result = login_finish(session->attempt, task->code, done, error);
     if (!lapse_is_ok(result))
@@ -144,6 +144,7 @@ static lapse_result complete_login(const struct session_task *task, struct user_
         .ca_file = login_file(session->directory, "authorities.pem", ca_file),
         .membership_file = login_file(session->directory, LOGIN_MEMBERS_FILE, members),
         .kind = CONSOLE_SESSION};
+    memcpy(session->key, done->key, sizeof session->key);
     return user_client_new(&credentials, user, error);
 }
 

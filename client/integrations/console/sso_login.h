@@ -34,7 +34,7 @@ void sso_set_initial_cookie(struct console_exchange *exchange);
 void sso_serve_login(struct sso *sso, struct console_exchange *exchange);
 /* Completes a login with the issuer's response. `code` and `state` are NULL if the request lacks them. */
 void sso_serve_session(struct sso *sso, struct console_exchange *exchange, const char *code, const char *state);
-/* Invalidates the browser's cookie immediately, and then terminates the login at the cluster (logout.h). */
+/* Invalidates the browser's cookie immediately, and then terminates the user's console logins (logout.h). */
 void sso_serve_logout(struct sso *sso, struct console_exchange *exchange);
 
 #endif

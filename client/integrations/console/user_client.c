@@ -126,16 +126,6 @@ struct validity user_client_validity(const struct user_client *user, int64_t *lo
     return validity;
 }
 
-bool user_client_key_sha256(const struct user_client *user, uint8_t digest[32])
-{
-    X509 *certificate = read_certificate(user);
-    if (certificate == NULL)
-        return false;
-    certificate_key_sha256(X509_get0_pubkey(certificate), digest);
-    X509_free(certificate);
-    return true;
-}
-
 void user_client_explain_error(const struct user_client *user, struct lapse_error *error)
 {
     const struct console_credentials *credentials = &user->credentials;

@@ -38,8 +38,6 @@ void user_client_renew(struct user_client *user);
 /* Returns the validity of the current certificate file, and sets `*login_ends_s` to the expiry of its login, or to 0 if
  * it has none. All values are 0 if the file cannot be read. */
 struct validity user_client_validity(const struct user_client *user, int64_t *login_ends_s);
-/* Computes the SHA-256 of the user's public key. Returns false if the certificate file cannot be read. */
-bool user_client_key_sha256(const struct user_client *user, uint8_t digest[32]);
 /* Replaces the message of an UNAUTHENTICATED error with instructions for this user. Other errors are unchanged. */
 void user_client_explain_error(const struct user_client *user, struct lapse_error *error);
 

@@ -307,18 +307,31 @@ class Termination(ConnectCase):
         self.open_session("locked")  # This proves that the proxy has received the unlock.
         eventually("the password is invalid", lambda: "no access" in laptop.psql())
 
-    def test_console_logout_terminates_only_the_sessions_of_its_login(self):
-        dev, grant, laptop, session = self.open_session("twice")
-        other_browser, _, _, other_session = self.open_session("twice")
+    def test_G5_console_logout_terminates_all_console_logins_of_its_user_and_no_others(self):
+        _, grant, forgotten_laptop, forgotten_session = self.open_session("twice")
+        self.console.stop()
+        type(self).console = self.start_console()
+        other_browser, _, other_laptop, other_session = self.open_session("twice")
+        bystander_session = self.open_session("bystander")[3]
+        dev, _, laptop, session = self.open_session("twice")
+        person = Person(self.cluster, "twice")
+        person.log_in()
+        token_grant = self.grant(dev)
+        token = {"password": person.lapse("token", token_grant).strip()}
+        token_session = self.laptop(self.connect(dev, token_grant, create_password=False) | token).session()
+
         self.assertEqual(dev.ask("POST", "/console/logout", {}), (200, {}))
-        self.assert_terminated(laptop, session)
-        self.assertEqual(other_session.ask("select 1"), "1")
+        for each in (laptop, session), (other_laptop, other_session), (forgotten_laptop, forgotten_session):
+            self.assert_terminated(*each)
+        self.assertEqual(other_browser.call("Grants/Get", grant_id=grant)[0], 401)
+        self.assertEqual([each.ask("select 1") for each in (bystander_session, token_session)], ["1", "1"])
+        person.lapse("get", grant)
         # The grant is still active, and can have a new password.
-        self.laptop(self.connect(other_browser, grant)).session()
-        self.assertIn("no access", laptop.psql())
+        self.laptop(self.connect(self.log_in("twice"), grant)).session()
+        self.assertIn("no access", forgotten_laptop.psql())
 
     def test_login_that_replaces_another_terminates_its_sessions(self):
-        """A second tab completes its login late. Log out would then no longer reach the login that obtained the
+        """A second tab completes its login late. The browser then no longer has the login that obtained the
         password."""
         for first, second in ("tabs", "tabs"), ("before", "after"):
             with self.subTest(second):
@@ -345,15 +358,17 @@ class Termination(ConnectCase):
 
     def test_logout_does_not_report_success_while_the_session_runs(self):
         """A frozen backend process cannot exit, so the proxy cannot terminate it."""
-        dev, _, laptop, session = self.open_session("stuck")
-        with self.frozen(session.pid):
-            self.assertIn(
-                "has not confirmed that it terminated your sessions",
-                dev.ask("POST", "/console/logout", {})[1].get("warning", ""),
-            )
-            self.assertIn(session.pid, self.backends())
-            self.assertIn("no access", laptop.psql())
-        eventually("the backend process has exited", lambda: session.pid not in self.backends())
+        for name in "stuck", "stuck-earlier":
+            dev, _, laptop, session = self.open_session(name)
+            browser = dev if name == "stuck" else self.log_in(name)
+            with self.subTest(name), self.frozen(session.pid):
+                self.assertIn(
+                    "has not confirmed that it terminated your sessions",
+                    browser.ask("POST", "/console/logout", {})[1].get("warning", ""),
+                )
+                self.assertIn(session.pid, self.backends())
+                self.assertIn("no access", laptop.psql())
+            eventually("the backend process has exited", lambda: session.pid not in self.backends())
 
     def test_lapse_logout_fails_while_the_session_runs(self):
         _, _, _, session = self.open_session("stuck-cli")
@@ -367,6 +382,7 @@ class Termination(ConnectCase):
 
 class Outage(ConnectCase):
     def test_logout_during_an_outage_warns_and_is_retried(self):
+        earlier_laptop = self.open_session("outage")[2]
         dev, _, laptop, _ = self.open_session("outage")
         node = self.cluster.nodes[0]
         node.kill()
@@ -374,6 +390,7 @@ class Outage(ConnectCase):
         self.assertEqual(dev.ask("GET", "/console/info")[0], 401)
         node.launch()
         eventually("the proxy denies the password because of the logout", lambda: "LOCKED" in laptop.psql())
+        self.assertIn("LOCKED", earlier_laptop.psql())
 
 
 class LongOutage(ConnectCase):

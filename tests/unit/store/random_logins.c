@@ -60,6 +60,8 @@ static void log_in(struct random_commands *world, struct command *command)
         login.responsible = slice_str("user:dev2");
         login.claims[login.n_claims++] = slice_str("ref=main");
     }
+    if (command->type == COMMAND_LOG_IN && login.token.len == 0)
+        login.origin = login.key.data[0] % (LOGIN_ORIGIN_CONSOLE + 1);
     command->principal = (struct slice){0};
     end_value(world, command, login_encode(&login, random_value(world)));
 }
