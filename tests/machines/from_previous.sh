@@ -231,8 +231,20 @@ lapse cluster status
 $roll_back
 END
 
-  say "commands that cannot upgrade every program change nothing"
+  say "an upgrade does not change the user of a running gateway's servers"
   from_previous_start_services
+  on_old <<END
+if ! lapse-mcp --help | grep -e --default-user; then
+  describe >before
+  ! $documented -o Dir::Etc::SourceParts=/nonexistent >refused 2>&1 || exit 1
+  describe | diff before -
+  grep -E '^ +user = lapse-mcp-stdio' refused | tr -d '\r' >remedy
+  [ -s remedy ]
+  sed -i '/^\[server\]\$/r remedy' /etc/lapse/mcp-tickets.conf
+fi
+END
+
+  say "commands that cannot upgrade every program change nothing"
   on_old <<END
 describe >before
 ! apt-get install --yes ./new/lapse-agent_*.deb -o Dir::Etc::SourceParts=/nonexistent || exit 1

@@ -237,8 +237,11 @@ lapse cluster roles set spiffe://example.org/workload/mcp enforcer --scope 'mcp/
 install -m 644 pki/mcp.pem /etc/lapse
 install -m 600 -o lapse-mcp-stdio pki/mcp.key /etc/lapse
 sed -i 's/127.0.0.1:7400/localhost:7400/' /etc/lapse/mcp-tickets.conf
-# This server's tool leaves its process group and never responds.
-echo 'while read -r _; do setsid sleep 600; done' >/opt/server.sh
+# This server records its privileges in its working directory. Its tool leaves its process group and never responds.
+cat >/opt/server.sh <<'SH'
+{ grep -E '^Cap(Prm|Amb)' /proc/self/status | grep -v '0\{16\}'; head -n 1 /etc/lapse/mcp.key; ls /var/lib/lapse-mcp-stdio/tickets; } >privileges 2>/dev/null
+while read -r _; do setsid sleep 600; done
+SH
 echo 'MCP_COMMAND=/bin/sh /opt/server.sh' >/etc/lapse/mcp-tickets.env
 systemctl start lapse-mcp-stdio@tickets
 systemctl reload lapse-mcp-stdio@tickets
@@ -247,17 +250,30 @@ call() {
     -H 'Content-Type: application/json' -H 'MCP-Protocol-Version: 2026-07-28' -H 'Mcp-Method: tools/call' -H 'Mcp-Name: wait' \
     -d '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"wait","_meta":{"io.modelcontextprotocol/protocolVersion":"2026-07-28"}}}'
 }
-grant=$(lapse request --resource mcp/tickets/wait --action call --bind-network 127.0.0.1/32 --duration 15m --reason "sort tickets" --output id --profile dev1)
-lapse approve "$grant" --profile operator
-token=$(lapse token "$grant" --profile dev1)
-for _ in {1..50}; do call "$token" >answer && break; sleep 0.2; done &
-timeout 60 sh -c 'until pgrep -x sleep -u lapse-mcp-stdio; do sleep 0.1; done'
-lapse revoke "$grant" --reason "enough" --profile operator
-! pgrep -x sleep -u lapse-mcp-stdio || exit 1
-wait
-grep isError answer
-! call "$token" || exit 1
-! lapse evidence "$grant" --profile operator | grep ADVISORY || exit 1
+# revokes_call USER: the server must run as this user.
+revokes_call() {
+  grant=$(lapse request --resource mcp/tickets/wait --action call --bind-network 127.0.0.1/32 --duration 15m --reason "sort tickets" --output id --profile dev1)
+  lapse approve "$grant" --profile operator
+  token=$(lapse token "$grant" --profile dev1)
+  for _ in {1..50}; do call "$token" >answer && break; sleep 0.2; done &
+  timeout 60 sh -c "until pgrep -x sleep -u $1; do sleep 0.1; done"
+  lapse revoke "$grant" --reason "enough" --profile operator
+  ! pgrep -x sleep -u "$1" || exit 1
+  wait
+  grep isError answer
+  ! call "$token" || exit 1
+  ! lapse evidence "$grant" --profile operator | grep ADVISORY || exit 1
+}
+revokes_call lapse-mcp-server
+diff /dev/null /var/lib/lapse-mcp-server/privileges
+
+# A server with the gateway's user can read the key, but must not inherit the capabilities.
+sed -i 's/^name = .*/&\nuser = lapse-mcp-stdio/' /etc/lapse/mcp-tickets.conf
+systemctl restart lapse-mcp-stdio@tickets
+revokes_call lapse-mcp-stdio
+grep 'PRIVATE KEY' /var/lib/lapse-mcp-stdio/tickets/privileges
+! grep '^Cap' /var/lib/lapse-mcp-stdio/tickets/privileges || exit 1
+sed -i '/^user = /d' /etc/lapse/mcp-tickets.conf
 systemctl stop lapse-mcp-stdio@tickets
 
 # Uses the same settings for a server at a URL.
@@ -303,7 +319,7 @@ apt-get remove -q --yes libpam-lapse lapse-{agent,console,mcp,probe,proxy,server
 [ -e /var/lib/lapse ]
 [ -e /etc/lapse/lapsed.conf ]
 apt-get purge -q --yes libpam-lapse lapse-{agent,client,console,mcp,probe,proxy,server}
-[ -z "$(ls -d /var/lib/lapse /var/lib/lapse-{agent,mcp,mcp-stdio,proxy} 2>/dev/null)" ]
+[ -z "$(ls -d /var/lib/lapse /var/lib/lapse-{agent,mcp,mcp-server,mcp-stdio,proxy} 2>/dev/null)" ]
 [ ! -e /etc/lapse/lapsed.conf ]
 [ -e /etc/lapse/node.key ]
 [ -e /var/log/lapse ]

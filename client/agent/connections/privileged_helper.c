@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/capabilities.h"
 #include "base/check.h"
 #include "client/agent/connections/sockets.h"
 
@@ -29,25 +30,6 @@ struct close_request {
 
 /* --- Capabilities of the calling thread --------------------------------------------------------------------------- */
 
-/* Drops all capabilities that are not in `retained`. */
-static bool keep_capabilities(uint64_t retained)
-{
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
-    bool has_others = false;
-    if (syscall(SYS_capget, &header, sets) != 0)
-        return false;
-    for (uint32_t i = 0; i < _LINUX_CAPABILITY_U32S_3; i++) {
-        uint32_t these = (uint32_t)(retained >> 32 * i);
-        has_others = has_others || ((sets[i].permitted | sets[i].inheritable) & ~these) != 0;
-        sets[i].permitted &= these;
-        sets[i].effective &= these;
-        sets[i].inheritable &= these;
-    }
-    /* Some environments forbid capset, so call it only if there are capabilities to drop. */
-    return !has_others || syscall(SYS_capset, &header, sets) == 0;
-}
-
 bool helper_has_capability(uint32_t capability)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
@@ -61,7 +43,7 @@ lapse_result helper_drop_capabilities(bool has_privileged_port, struct lapse_err
     /* With hidepid, /proc hides a process from readers that have fewer capabilities. A root agent keeps the
      * capability, because it must see sshd and sudo. */
     const uint64_t unused = has_privileged_port || geteuid() == 0 ? 0 : 1ULL << CAP_NET_BIND_SERVICE;
-    if (keep_capabilities(~(1ULL << CAP_NET_ADMIN | unused)))
+    if (capabilities_keep(~(1ULL << CAP_NET_ADMIN | unused)))
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot drop the agent's capabilities: %s", strerror(errno));
 }
@@ -104,7 +86,7 @@ static bool confine_process(void)
 {
     static const int calls[] = {SCMP_SYS(read), SCMP_SYS(write), SCMP_SYS(exit_group)};
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_KILL_PROCESS);
-    bool ok = filter != NULL && keep_capabilities(1ULL << CAP_NET_ADMIN) && prctl(PR_SET_DUMPABLE, 0) == 0;
+    bool ok = filter != NULL && capabilities_keep(1ULL << CAP_NET_ADMIN) && prctl(PR_SET_DUMPABLE, 0) == 0;
     for (size_t i = 0; i < ARRAY_LEN(calls) && ok; i++)
         ok = seccomp_rule_add(filter, SCMP_ACT_ALLOW, calls[i], 0) == 0;
     return ok && allow_crash_report(filter) && seccomp_load(filter) == 0; /* Loading also sets no_new_privs. */

@@ -22,6 +22,12 @@ static const struct cli_flag mcp_flags[] = {
         .help = "a file with the secret that the server requires; AI agents never see the secret",
     },
     {
+        .name = "default-user",
+        .value = "USER",
+        .kind = CLI_TEXT,
+        .help = "the operating system user that runs COMMAND unless server.user is set (default: the gateway's user)",
+    },
+    {
         .name = "listen",
         .value = "ADDRESS",
         .kind = CLI_TEXT,

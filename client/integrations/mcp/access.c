@@ -13,6 +13,7 @@
 #include "base/minmax.h"
 #include "base/text.h"
 #include "client/lib/client.h"
+#include "client/lib/guard/deferred_sessions.h"
 #include "client/integrations/mcp/access_internal.h"
 #include "client/integrations/mcp/json_exact.h"
 #include "client/integrations/mcp/limits.h"
@@ -682,7 +683,7 @@ size_t mcp_authz_size(const struct mcp_authz *authz)
 
 bool mcp_authz_may_pass(const struct mcp_authz *authz)
 {
-    while (authz != NULL && lapse_guard_session_is_valid(authz->session) &&
+    while (authz != NULL && authz->session != NULL && lapse_guard_session_is_valid(authz->session) &&
            (authz->token_session == NULL || lapse_guard_session_is_valid(authz->token_session)))
         authz = authz->next;
     return authz == NULL;
@@ -722,6 +723,17 @@ void mcp_authz_report_failure(struct mcp_authz *authz, const char *reason)
         if (authz->token_session != NULL)
             lapse_guard_session_failed(authz->token_session, reason);
     }
+}
+
+void mcp_authz_report_unconfirmed(struct mcp_authz *authz, const char *advisory)
+{
+    struct lapse_guard_session_result result = {
+        .failure = GUARD_CANCEL_REQUESTED, .tool_call_outcome = LAPSE_TOOL_CALL_CANCEL_REQUESTED, .advisory = advisory};
+    for (const struct mcp_authz *each = authz; each != NULL; each = each->next) {
+        result.companion = each->token_session;
+        guard_session_finish_record(each->session, &result);
+    }
+    mcp_authz_report_failure(authz, result.failure);
 }
 
 void mcp_authz_close_sessions(struct mcp_authz *authz, enum lapse_tool_call_outcome outcome, const char *advisory)

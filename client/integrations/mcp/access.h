@@ -120,6 +120,9 @@ struct lapse_guard_session_status mcp_authz_get_status(const struct mcp_authz *a
 void mcp_authz_set_running(struct mcp_authz *authz, bool is_running);
 /* Calls lapse_guard_session_failed for all sessions. */
 void mcp_authz_report_failure(struct mcp_authz *authz, const char *reason);
+/* Records the call as CANCEL_REQUESTED, and opens an exposure for each session that has lost access. The sessions stay
+ * open, so closing them with another outcome resolves the exposures. */
+void mcp_authz_report_unconfirmed(struct mcp_authz *authz, const char *advisory);
 /* Closes all sessions. `advisory` is as in lapse_guard_session_result. */
 void mcp_authz_close_sessions(struct mcp_authz *authz, enum lapse_tool_call_outcome outcome, const char *advisory);
 

@@ -101,6 +101,11 @@ static void drop_request(struct mcp_call *call)
     mcp_message_free(&call->request);
 }
 
+const char *mcp_call_advisory(const struct mcp_call *call)
+{
+    return call->agent.advisory != NULL ? call->agent.advisory : *call->session->core->options.advisory;
+}
+
 void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict)
 {
     struct mcp_session *session = call->session;
@@ -108,11 +113,14 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_tool_call_outcome verdict
     mcp_lookup_continue(call, NULL);
     mcp_call_release(call);
     if (call->has_permit) {
-        const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
+        const char *advisory = mcp_call_advisory(call);
         if (call->has_run) {
             mcp_call_retain(call, verdict, advisory);
         } else {
-            mcp_authz_close_sessions(call->authz, verdict, advisory);
+            if (call->report == REPORT_FINAL)
+                verdict = LAPSE_TOOL_CALL_CANCEL_REQUESTED;
+            else
+                mcp_authz_close_sessions(call->authz, verdict, advisory);
             session->core->verdicts[verdict]++;
         }
         session->may_have_stale_call |= call->access_ended && verdict == LAPSE_TOOL_CALL_CANCEL_REQUESTED;

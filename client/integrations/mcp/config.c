@@ -112,6 +112,8 @@ lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config 
         settings_set_defaults(point_settings, &config->point);
     if (lapse_is_ok(result))
         result = apply_flags(source, config, error);
+    if (lapse_is_ok(result) && source->default_user != NULL && config->user[0] == '\0')
+        result = settings_set(settings, "server", "user", source->default_user, config, error);
     if (lapse_is_ok(result))
         result = point_config_resolve_stale(source->file, &config->point, END_WHEN_STALE_YES, error);
     if (!lapse_is_ok(result))

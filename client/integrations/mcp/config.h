@@ -39,7 +39,8 @@ struct mcp_source {
     const char *file; /* NULL if there is none. */
     const struct mcp_flag *flags;
     size_t n_flags;
-    char *const *command; /* The server's NULL-terminated command, or NULL if the server has a URL. */
+    const char *default_user; /* Applies if server.user is not set; may be NULL. */
+    char *const *command;     /* The server's NULL-terminated command, or NULL if the server has a URL. */
 };
 
 /* Fills `config`, which must be zeroed. Returns FAILED_PRECONDITION for an error in the file, and INVALID_ARGUMENT for

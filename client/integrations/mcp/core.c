@@ -4,9 +4,15 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/integrations/mcp/core_internal.h"
 #include "client/integrations/mcp/limits.h"
 #include "proto/grant/reasons.h"
+
+/* Slow calls are reported in batches, because the exposures of a large revocation can overflow one report of the guard.
+ * The revocation would then be FAILED until the next report. */
+#define REPORT_BATCH_CALLS 32
+#define REPORT_BATCH_MS 50
 
 struct ending {
     STAILQ_ENTRY(ending) entry;
@@ -141,6 +147,52 @@ void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *
     CHECK(pthread_mutex_unlock(&core->lock) == 0);
 }
 
+static uint32_t count_resolvable_calls(const struct mcp_core *core)
+{
+    uint32_t n = 0;
+    for (const struct mcp_call *call = core->calls; call != NULL; call = call->hh.next)
+        n += call->report == REPORT_RESOLVABLE;
+    return n;
+}
+
+/* Reports the calls that a server at a URL has not stopped in time. The back end keeps cancelling them. */
+static void report_slow_calls(uv_timer_t *timer)
+{
+    struct mcp_core *core = CONTAINER_OF(timer, struct mcp_core, report_timer);
+    const int64_t now_ms = clock_boot_ms();
+    int64_t next_ms = INT64_MAX;
+    uint32_t n_resolvable = count_resolvable_calls(core), n_reported = 0;
+    for (struct mcp_call *call = core->calls; call != NULL; call = call->hh.next) {
+        if (call->report_ms > now_ms)
+            next_ms = min_i64(next_ms, call->report_ms);
+        if (call->report_ms == 0 || call->report_ms > now_ms)
+            continue;
+        if (++n_reported > REPORT_BATCH_CALLS) {
+            next_ms = now_ms + REPORT_BATCH_MS;
+            break;
+        }
+        call->report_ms = 0;
+        if (call->report == REPORT_NONE)
+            call->report = n_resolvable++ < LIMIT_MCP_RESOLVABLE_CALLS ? REPORT_RESOLVABLE : REPORT_FINAL;
+        if (call->report == REPORT_RESOLVABLE)
+            mcp_authz_report_unconfirmed(call->authz, mcp_call_advisory(call));
+        else
+            mcp_authz_close_sessions(call->authz, LAPSE_TOOL_CALL_CANCEL_REQUESTED, mcp_call_advisory(call));
+    }
+    if (next_ms != INT64_MAX)
+        CHECK(uv_timer_start(timer, report_slow_calls, (uint64_t)(next_ms - now_ms), 0) == 0);
+}
+
+static void schedule_report(struct mcp_core *core, struct mcp_call *call)
+{
+    if (core->options.server_ops->kill != NULL || !call->has_permit || call->report_ms != 0 ||
+        call->report == REPORT_FINAL)
+        return;
+    call->report_ms = clock_boot_ms() + core->options.report_ms;
+    if (!uv_is_active((uv_handle_t *)&core->report_timer))
+        CHECK(uv_timer_start(&core->report_timer, report_slow_calls, core->options.report_ms, 0) == 0);
+}
+
 static void process_terminations(struct mcp_core *core)
 {
     struct ending_queue endings = STAILQ_HEAD_INITIALIZER(endings);
@@ -151,6 +203,8 @@ static void process_terminations(struct mcp_core *core)
     for (struct ending *notice = STAILQ_FIRST(&endings), *next; notice != NULL; notice = next) {
         struct mcp_call *call = mcp_core_find_call(core, notice->serial);
         has_finished_call |= call == NULL;
+        if (call != NULL)
+            schedule_report(core, call);
         /* A cancelled call is retained, so that the exit of its server decides its outcome. */
         if (call != NULL && call->state == CALL_CANCELLED && call->has_run)
             mcp_call_finish(call, LAPSE_TOOL_CALL_CANCEL_REQUESTED);
@@ -177,6 +231,7 @@ static void on_notify(struct async_notify *notify)
     core->is_notify_closed = true;
     CHECK(pthread_mutex_unlock(&core->lock) == 0);
     async_notify_close(&core->notify, NULL);
+    uv_close((uv_handle_t *)&core->report_timer, NULL);
     core->stopped(core->stopped_arg);
 }
 
@@ -241,6 +296,7 @@ struct mcp_core *mcp_core_new(const struct mcp_core_options *options)
     TAILQ_INIT(&core->closed);
     STAILQ_INIT(&core->endings);
     CHECK(pthread_mutex_init(&core->lock, NULL) == 0);
+    CHECK(uv_timer_init(&options->point->loop, &core->report_timer) == 0);
     CHECK(async_notify_init(&core->notify, &options->point->loop, on_notify));
     return core;
 }

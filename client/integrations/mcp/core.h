@@ -158,6 +158,7 @@ struct mcp_core_options {
     const char *const *advisory;
     struct call_record *call_record; /* Is marked before a call that needs a grant is sent. */
     bool is_relayed;                 /* `kill` terminates only a relay, and the server's own processes may continue. */
+    uint32_t report_ms;              /* See LIMIT_MCP_REPORT_MS. It applies if the back end has no `kill`. */
     uint32_t calls_per_agent, sessions_per_agent;
 };
 struct mcp_core *mcp_core_new(const struct mcp_core_options *options);

@@ -23,6 +23,13 @@
  * and REPEATING last at most LIMIT_MCP_CANCELLED_MS. */
 enum call_state { CALL_AUTHORIZING, CALL_RUNNING, CALL_LISTING, CALL_REPEATING, CALL_CANCELLED, CALL_STOPPING };
 
+/* How a STOPPING call at a URL has been reported as possibly running. */
+enum call_report {
+    REPORT_NONE,
+    REPORT_RESOLVABLE, /* Its guard sessions are open, so a late result resolves their exposures. */
+    REPORT_FINAL,      /* Its guard sessions are closed. */
+};
+
 struct mcp_call {
     struct mcp_session *session;
     TAILQ_ENTRY(mcp_call) in_session;
@@ -32,7 +39,9 @@ struct mcp_call {
     uintptr_t serial;
     json_int_t number; /* The call's request ID and progress token on the server. */
     enum call_state state;
-    int64_t since_ms; /* When the call entered its current state. */
+    int64_t since_ms;  /* When the call entered its current state. */
+    int64_t report_ms; /* When the call is reported as possibly running; 0 if no report is due. */
+    enum call_report report;
     struct mcp_agent agent;
     struct mcp_message request; /* The request as it is sent to the server, except that `id` is the AI agent's. */
     json_t *progress_token;     /* The AI agent's progress token, or NULL if it requested no progress notifications. */
@@ -108,6 +117,7 @@ struct mcp_core {
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
+    uv_timer_t report_timer;    /* Runs until the earliest mcp_call.report_ms. */
     struct async_notify notify; /* Signals pending terminations or closed sessions. */
     pthread_mutex_t lock;       /* Protects the next two members. */
     STAILQ_HEAD(ending_queue, ending) endings;
@@ -128,6 +138,8 @@ void mcp_session_send(struct mcp_session *session, struct mcp_call *call, const 
  * reached. */
 struct mcp_call *mcp_call_send_own(struct mcp_session *session, const struct mcp_agent *agent,
                                    const struct mcp_message *message);
+/* Returns how the call's AI agent can bypass the gateway, or NULL. */
+const char *mcp_call_advisory(const struct mcp_call *call);
 void mcp_call_set_state(struct mcp_call *call, enum call_state state);
 /* Sends the response to the AI agent if it is still waiting. Takes ownership of `response`. */
 void mcp_call_respond(struct mcp_call *call, json_t *response);

@@ -17,6 +17,7 @@
 #include "base/check.h"
 #include "base/descriptors.h"
 #include "base/log_queue.h"
+#include "base/minmax.h"
 #include "client/integrations/mcp/advisory.h"
 #include "client/integrations/mcp/http_listener.h"
 #include "client/integrations/mcp/http_upstream.h"
@@ -28,9 +29,9 @@
 #include "client/point/location.h"
 #include "client/point/private_directory.h"
 
-/* The guard reports a call as failed if its termination is not confirmed within this time. */
+/* The guard reports a call as failed if its termination is not confirmed within this time, or within two thirds of
+ * the lease if that is shorter. The cluster does not renew the lease while it waits for the report. */
 #define SESSION_END_MS (LIMIT_MCP_STOP_MS + 1500)
-#define SESSION_END_HTTP_MS (LIMIT_MCP_STOP_UNREAD_MS + 1500)
 /* Maximum wait for the guard to become ready. An MCP client sends its first message immediately, and times out after a
  * minute. */
 #define READY_MS 20000
@@ -246,9 +247,9 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
     const bool has_url = gateway->source->command == NULL;
     gateway->config->is_relayed = !has_url && detect_relay(gateway->config, gateway->source->command);
     const bool is_remote = is_server_remote(gateway);
-    lapse_result result = server_user_find(gateway->config->user, &gateway->user, error);
+    lapse_result result = lapse_ok();
     gateway->config->uid = gateway->user.ids.uid;
-    if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
+    if (gateway->config->listen[0] == '\0')
         result = stdio_front_agent(gateway->config, &gateway->agent, error);
     if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
         result = reserve_instance_number(&gateway->config->point, error);
@@ -285,9 +286,8 @@ static lapse_result start_point(struct gateway *gateway, bool accept_new_history
                   .termination = is_remote ? LAPSE_TERMINATION_CANCEL_ONLY : LAPSE_TERMINATION_WHILE_RUNNING,
                   .locations = &(struct lapse_guard_location){below, gateway->location},
                   .n_locations = can_scan,
-                  .max_work_ms = is_remote ? LIMIT_MCP_URL_WORK_MS : 0,
                   .advisory = advisory,
-                  .terminate_timeout_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
+                  .terminate_timeout_ms = min_u32(SESSION_END_MS, gateway->config->point.lease_ms / 3 * 2)},
         .callbacks = {.guard = {.on_terminate_session = on_terminate_session, .on_scan = can_scan ? on_scan : NULL},
                       .reload = reload_config,
                       .renewed = on_renewed,
@@ -321,6 +321,7 @@ static lapse_result serve_agents(struct gateway *gateway, struct lapse_error *er
                                    .advisory = &gateway->advisory,
                                    .call_record = &gateway->call_record,
                                    .is_relayed = config->is_relayed,
+                                   .report_ms = min_u32(LIMIT_MCP_REPORT_MS, config->point.lease_ms / 3),
                                    .calls_per_agent = config->calls_max,
                                    .sessions_per_agent = config->sessions_max});
     if (config->listen[0] != '\0') {
@@ -346,6 +347,7 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
 {
     struct gateway gateway = {.source = source, .config = config};
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    lapse_result result = server_user_find(config->user, &gateway.user, error);
     log_queue_start();
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0007);
@@ -353,7 +355,8 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
         (void)prctl(PR_SET_DUMPABLE, 0);
     /* A call uses two connections, and the usual soft limit is 1024. */
     (void)descriptors_raise_limit(UINT64_MAX);
-    lapse_result result = start_point(&gateway, accept_new_history, error);
+    if (lapse_is_ok(result))
+        result = start_point(&gateway, accept_new_history, error);
     if (!lapse_is_ok(result)) {
         call_record_close(&gateway.call_record);
         server_user_free(&gateway.user);

@@ -10,8 +10,8 @@
  *   new, or no session       the connection is half-closed, which the server treats as a cancellation
  *
  * The outcome is reported only after the server has shown that it read the cancellation, by accepting the notification
- * or closing its half. The wait prevents the server from starting the call after a revocation has returned. The wait
- * lasts at most STOP_MS once the call's response has started, and LIMIT_MCP_STOP_UNREAD_MS before that. */
+ * or closing its half. The wait lasts at most STOP_MS once the call's response has started, and
+ * LIMIT_MCP_STOP_UNREAD_MS before that. A revocation waits only for LIMIT_MCP_REPORT_MS of that time (core.c). */
 #include "client/integrations/mcp/http_upstream.h"
 
 #include <curl/curl.h>

@@ -72,8 +72,12 @@
 /* Replaces LIMIT_MCP_STOP_MS while an HTTP server has not shown that it has read the call. A busy server could still
  * start the call. */
 #define LIMIT_MCP_STOP_UNREAD_MS 5000u
-/* Default of point.max-work-ms for a server at a URL, whose calls the gateway cannot verify as stopped. */
-#define LIMIT_MCP_URL_WORK_MS (60u * 60 * 1000)
+/* Time after which a call at a URL that has lost its access is reported as possibly running, while the gateway still
+ * tries to stop it. The gateway confirms revocations in order, so later ones wait for that report. */
+#define LIMIT_MCP_REPORT_MS 500u
+/* Maximum number of such reported calls whose late result can still resolve the exposure. The guard cannot merge their
+ * exposures with final ones, so more could overflow its report. */
+#define LIMIT_MCP_RESOLVABLE_CALLS 8u
 /* Maximum number of rounds of one tool call that count as a single use of the grant. A new round begins when the server
  * requests more input and the AI agent repeats the call. */
 #define LIMIT_MCP_ROUNDS 10u

@@ -22,8 +22,11 @@ static int cmd_mcp(struct cli *cli)
                                {"cert", "cluster", "certificate", NULL},
                                {"key", "cluster", "key", NULL},
                                {"ca", "cluster", "ca-file", NULL}};
-    const struct mcp_source source = {
-        .file = cli_text(cli, "config"), .flags = flags, .n_flags = ARRAY_LEN(flags), .command = cli->program};
+    const struct mcp_source source = {.file = cli_text(cli, "config"),
+                                      .flags = flags,
+                                      .n_flags = ARRAY_LEN(flags),
+                                      .default_user = cli_text(cli, "default-user"),
+                                      .command = cli->program};
     struct lapse_error error;
     struct buf secret = {0};
     if (cli_given(cli, "example")) {

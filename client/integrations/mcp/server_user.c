@@ -1,21 +1,36 @@
 #include "client/integrations/mcp/server_user.h"
 
+#include <errno.h>
 #include <grp.h>
 #include <linux/capability.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/capabilities.h"
 #include "base/check.h"
+
+#define SWITCH_CAPABILITIES (CAP_TO_MASK(CAP_SETUID) | CAP_TO_MASK(CAP_SETGID) | CAP_TO_MASK(CAP_KILL))
 
 static bool may_switch_user(void)
 {
-    const uint32_t needed = CAP_TO_MASK(CAP_SETUID) | CAP_TO_MASK(CAP_SETGID) | CAP_TO_MASK(CAP_KILL);
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
-    return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & needed) == needed;
+    return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & SWITCH_CAPABILITIES) == SWITCH_CAPABILITIES;
+}
+
+/* A server that runs as the gateway's user would inherit the unit's ambient capabilities, and could become root. */
+static lapse_result drop_switch_capabilities(struct lapse_error *error)
+{
+    if (geteuid() == 0 || capabilities_keep(~(uint64_t)SWITCH_CAPABILITIES))
+        return lapse_ok();
+    return lapse_fail(
+        error, LAPSE_FAILED_PRECONDITION,
+        "cannot drop the capabilities that the MCP server would inherit: %s; allow the system call capset",
+        strerror(errno));
 }
 
 static const char *variable_new(const char *name, const char *value)
@@ -32,7 +47,7 @@ lapse_result server_user_find(const char *name, struct server_user *user, struct
     if (*name != '\0' && entry == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "server.user: the user %s does not exist; create it", name);
     if (entry == NULL || entry->pw_uid == geteuid())
-        return lapse_ok();
+        return drop_switch_capabilities(error);
     if (entry->pw_uid == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "server.user: %s is root, and could read the gateway's key; choose another user", name);

@@ -12,7 +12,8 @@ struct server_user {
 };
 
 /* Looks up `name`, which is "" for the gateway's user. Fails with FAILED_PRECONDITION if the user does not exist, or if
- * this process cannot start and kill its processes. */
+ * this process cannot start and kill its processes. For the gateway's own user, it drops the capabilities that only
+ * another user requires, so call it before any thread starts. */
 lapse_result server_user_find(const char *name, struct server_user *user, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts a zeroed struct. */
 void server_user_free(struct server_user *user);

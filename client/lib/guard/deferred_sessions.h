@@ -18,8 +18,11 @@ lapse_result guard_session_begin_deferred(struct lapse_guard *guard, const struc
 /* Records a deferred session now. Does nothing for other sessions. It never waits for a callback, so the caller may
  * hold a lock that the callbacks take. */
 void guard_session_record(struct lapse_guard_session *session);
+/* The failure that the guard reports for the outcome LAPSE_TOOL_CALL_CANCEL_REQUESTED. */
+#define GUARD_CANCEL_REQUESTED "cancellation was requested, but the server did not confirm it"
 /* Reports the end of a session like lapse_guard_session_close, but keeps the session and its companion open as
- * unrecorded sessions. Use it if work that the session has started can outlive it. `result` must not be a failure. */
+ * unrecorded sessions. Use it if work that the session has started can outlive it. A failure in `result` is only
+ * recorded, and opens no exposure. */
 void guard_session_finish_record(struct lapse_guard_session *session, const struct lapse_guard_session_result *result);
 
 #endif

@@ -94,6 +94,7 @@ lapse_result program_start_as(const struct program_user *user, char *const *argv
 {
     /* Allocate before the fork, because another thread may hold the allocator's lock at that moment. */
     char **environment = program_environment(variables);
+    const char *home = getenv("HOME");
     pid_t supervisor = getpid(), child = fork();
     if (child == 0) {
         /* Only async-signal-safe functions may be called between fork and exec. */
@@ -102,6 +103,8 @@ lapse_result program_start_as(const struct program_user *user, char *const *argv
             write_stderr("lapse: cannot change to the program's user\n");
             _exit(PROGRAM_NOT_RUN);
         }
+        if (user != NULL && access(".", X_OK) != 0 && (home == NULL || chdir(home) != 0))
+            (void)!chdir("/");
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* A change of the user would reset it. */
         if (getppid() != supervisor)
             _exit(PROGRAM_NOT_RUN);

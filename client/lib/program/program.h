@@ -32,7 +32,8 @@ struct program_user {
     int n_groups;
 };
 
-/* Works like program_start, but the program runs as `user` and without capabilities, unless `user` is NULL. */
+/* Works like program_start, but the program runs as `user` and without capabilities, unless `user` is NULL. If
+ * that user cannot enter the working directory, the program starts in this process's HOME, or else in "/". */
 lapse_result program_start_as(const struct program_user *user, char *const *argv, const char *const *variables,
                               pid_t *pid, struct lapse_error *error) LAPSE_MUST_USE;
 

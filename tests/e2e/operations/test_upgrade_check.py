@@ -191,6 +191,24 @@ def test_the_ca_file_of_a_running_agent_is_checked(machine):
     assert f"{machine.pki}/ca.pem: the new release would reject this file" in machine.check()
 
 
+def test_the_user_of_a_gateways_servers_does_not_change_silently(machine):
+    gateway, config = machine.root / "usr/bin/lapse-mcp", machine.root / "etc/lapse/mcp-tickets.conf"
+    gateway.write_text("#!/bin/sh\n")  # Like 1.0.0-rc.4, it has no flag --default-user.
+    gateway.chmod(0o755)
+    config.write_text("[server]\nname = tickets\n")
+    for unit in "lapse-mcp@.service", "lapse-mcp-stdio@.service":
+        assert machine.check() == ""
+        shutil.copy(ROOT / "dist" / unit, machine.root / "lib/systemd/system")
+        run("systemctl", "--root", machine.root, "enable", unit.replace("@", "@tickets"))
+    remedy = re.search(r"section (\[\w+\]):\s+(.*)", machine.check())
+    assert remedy.groups() == ("[server]", "user = lapse-mcp-stdio")
+    config.write_text(f"[server]\nname = tickets\n{remedy[2]}\n")
+    assert machine.check() == ""
+    config.write_text("[server]\nname = tickets\n")
+    gateway.write_text(f"#!/bin/sh\nexec {LAPSE} mcp --help\n")
+    assert machine.check() == ""
+
+
 def build_packages(machine, version, pre_depends):
     """Builds a tiny package for each that requires lapse-client, and returns the files. Like the scripts of debhelper,
     each postinst would restart a service, also after a failed upgrade."""

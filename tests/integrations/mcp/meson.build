@@ -10,7 +10,7 @@ gateway_wraps = []
 foreach function : ['clock_boot_ms', 'lapse_guard_session_data', 'tcp_listen', 'tcp_listener_port',
   'mcp_access_admit', 'mcp_access_authorize', 'mcp_access_charge', 'mcp_access_has_time', 'mcp_access_identify', 'mcp_access_list',
   'mcp_authz_close_sessions', 'mcp_authz_free', 'mcp_authz_get_status', 'mcp_authz_may_pass', 'mcp_authz_report_failure',
-  'mcp_authz_resume', 'mcp_authz_set_running', 'mcp_authz_size',
+  'mcp_authz_report_unconfirmed', 'mcp_authz_resume', 'mcp_authz_set_running', 'mcp_authz_size',
   'mcp_retained_add', 'mcp_retained_close']
   gateway_wraps += '-Wl,--wrap=' + function
 endforeach

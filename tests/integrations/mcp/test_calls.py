@@ -469,11 +469,10 @@ class Url(unittest.TestCase):
             "outlive a container", attest_removed_container(cluster.exposures("mcp-url")[-1].id, code=10).stderr
         )
 
-    def test_G5_a_call_that_was_cancelled_is_attested_when_the_maximum_duration_has_passed(self):
+    def test_G5_a_cancelled_call_is_attested_only_after_a_configured_maximum_duration(self):
         grant, _ = self.begin("default")
         revoke(grant, 7)
-        exposure = cluster.exposures("mcp-url")[-1]
-        self.assertAlmostEqual(exposure.attest_ms - exposure.since_ms, 3_600_000, delta=60_000)
+        self.assertEqual(cluster.exposures("mcp-url")[-1].attest_ms, 0)
         self.gateway = self.enterContext(
             Gateway(cluster, "brief", self.server.url("old"), more="[point]\nmax-work-ms = 2000\n")
         )

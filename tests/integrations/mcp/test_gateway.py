@@ -12,7 +12,6 @@ import socket
 import ssl
 import subprocess
 import threading
-import time
 import unittest
 
 import pytest
@@ -180,7 +179,7 @@ class Ending(unittest.TestCase):
                 self.assertEqual(server.events("began", tag=f"{tag}-after"), [])
                 agent.close()
 
-    def test_G5_frozen_server_starts_no_call_after_the_revocation(self):
+    def test_G5_the_calls_of_a_frozen_server_are_reported_and_cancelled_when_it_resumes(self):
         for kind in "old", "new":
             grant, token = gateways[kind].token()
             raw, tag = Raw(gateways[kind], token).initialize(), f"behind-{kind}"
@@ -196,15 +195,10 @@ class Ending(unittest.TestCase):
                 eventually("five calls are in progress", lambda: gateways[kind].metric("lapse_mcp_calls") == 5)
             finally:
                 wake.start()
-            requested = time.monotonic()
             with refused(self, grpc.StatusCode.ABORTED, "NOT ENDED"):
                 cluster.grants("dev1", "Revoke", grant_id=grant, wait="ENFORCED")
-            returned = time.monotonic()
             wake.join()
             self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
-            # A slower revocation means that the gateway timed out, which can happen on a busy machine.
-            if returned - requested < 5:
-                self.assertEqual([each for each in server.events("began", tag=tag) if each["at"] > returned], [])
             eventually(
                 "all started calls are cancelled",
                 lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)),
@@ -633,8 +627,30 @@ class OddServers(unittest.TestCase):
             self.assertNotIn("late secret", Raw.finish(connection).text)
             return code == 0
 
-        # The gateway waits only one second for the result, which a busy machine may exceed.
+        # The gateway waits only half a second for the result, which a busy machine may exceed.
         self.assertTrue(any(in_time() for _ in range(5)))
+
+    def test_G11_revocations_do_not_wait_for_a_slow_call_whose_late_result_resolves_its_exposure(self):
+        """The server responds only after both revocations have returned. A gateway that waits for the response until it
+        gives up can no longer use it."""
+
+        def is_resolved():
+            self.setUp()
+            connection, request = self.send(call_of(self.raw, "echo"))
+            idle_grant, n_completed = self.gateway.token()[0], self.verdicts("completed")
+            before = {each.id for each in cluster.exposures("mcp-odd")}
+            self.assertRegex(revoke(self.grant, code=7).stdout, "echo.* cancellation requested")
+            revoke(idle_grant, code=0)
+            with contextlib.suppress(OSError):
+                request.answer(result={"content": [{"type": "text", "text": "late secret"}]})
+            self.assertNotIn("late secret", Raw.finish(connection).text)
+            eventually("the call has finished", lambda: self.gateway.metric("lapse_mcp_calls") == 0)
+            return self.verdicts("completed") > n_completed and eventually(
+                "the exposure is resolved", lambda: {each.id for each in cluster.exposures("mcp-odd")} <= before
+            )
+
+        # The gateway gives up after five seconds, which a busy machine may exceed.
+        self.assertTrue(any(is_resolved() for _ in range(3)))
 
     def test_an_error_after_a_cancellation_proves_nothing(self):
         connection, request = self.send(call_of(self.raw, "echo"))

@@ -417,7 +417,8 @@ void guard_session_finish_record(struct lapse_guard_session *session, const stru
     guard_mutex_lock(guard);
     if (session->barrier == 0 && result->companion != NULL)
         session->barrier = result->companion->barrier;
-    session_report_end(&guard->shared->sessions, session, result, (struct slice){0}, guard_session_time(guard).ms);
+    session_report_end(&guard->shared->sessions, session, result,
+                       session_text(result->failure, LIMIT_RECEIPT_REASON, false), guard_session_time(guard).ms);
     session_share_release(&guard->shared->sessions, session);
     guard_mutex_unlock(guard);
     guard_wake(guard);

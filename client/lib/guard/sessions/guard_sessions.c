@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
+#include "client/lib/guard/deferred_sessions.h"
 #include "client/lib/guard/limits.h"
 #include "proto/command/exposure_reasons.h"
 #include "proto/grant/identifiers.h"
@@ -763,9 +764,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
         end = &unsupported;
     const bool has_failed = end->failure != NULL || end->tool_call_outcome == LAPSE_TOOL_CALL_CANCEL_REQUESTED;
     if (has_failed) {
-        (void)set_failure(session, end->failure != NULL
-                                       ? end->failure
-                                       : "cancellation was requested, but the server did not confirm it");
+        (void)set_failure(session, end->failure != NULL ? end->failure : GUARD_CANCEL_REQUESTED);
         session_report_deferred(sessions, session);
     }
     session_report_end(sessions, session, end, slice_str(has_failed ? session->failure : ""), time_ms);

@@ -188,6 +188,13 @@ void __wrap_mcp_authz_report_failure(struct mcp_authz *authz, const char *reason
     CHECK(has_sessions(authz) && reason != NULL);
 }
 
+WRAP(mcp_authz_report_unconfirmed);
+void __wrap_mcp_authz_report_unconfirmed(struct mcp_authz *authz, const char *advisory)
+{
+    (void)advisory;
+    CHECK(has_sessions(authz));
+}
+
 static void check_outcome(const struct mcp_authz *authz, enum lapse_tool_call_outcome outcome)
 {
     CHECK(has_sessions(authz));
