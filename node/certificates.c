@@ -1,6 +1,7 @@
 #include "node/certificates.h"
 
 #include "base/log.h"
+#include "net/tls/kept_crls.h"
 #include "net/tls/revocations.h"
 
 struct tls_files certificates_files(const struct config *config)
@@ -70,6 +71,7 @@ lapse_result certificates_open(struct certificates *certificates, uv_loop_t *loo
     const struct tls_files files = certificates_files(config);
     *certificates = (struct certificates){.config = config, .handler = handler, .arg = arg};
     revocations_set_observer(revocations_log);
+    kept_crls_open(config->data_dir, files.ca_file, kept_crls_log_error);
     tls_watch_start(&certificates->watch, loop, &files, on_files_changed, certificates);
     lapse_result result = tls_identity_renew(&files, TLS_USE_SERVER, &certificates->identity, error);
     return lapse_is_ok(result) ? tls_identity_verify(certificates->identity, true, files.certificate, error) : result;
@@ -82,5 +84,6 @@ void certificates_close(struct certificates *certificates)
 
 void certificates_free(struct certificates *certificates)
 {
+    kept_crls_close();
     tls_identity_unref(certificates->identity);
 }

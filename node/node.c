@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/notify.h"
 #include "base/thread.h"
+#include "net/tls/kept_crls.h"
 #include "node/api/services.h"
 #include "node/certificates.h"
 #include "node/edge/edge.h"
@@ -328,8 +329,10 @@ lapse_result node_start(const struct config *config, struct node **out, struct l
     if (lapse_is_ok(result))
         result =
             core_open(&node->loop, &node->config, node->certificates.identity, &core_handler, node, &node->core, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
+        kept_crls_start_saving(); /* The core has locked the data directory. */
         result = open_edges(node, error);
+    }
     if (lapse_is_ok(result) && config->http.host[0] != '\0')
         result = http_start(config->http.host, config->http.port, config_port_limit(config, LIMIT_HTTP_CONNECTIONS),
                             core_readiness(node->core), &node->http, error);

@@ -32,7 +32,7 @@ test('the core links no integration', python, args: [files('repository/check_cor
 # its suites. The list is refreshed whenever the build is configured, which scripts/build and scripts/test always do.
 programs_of_suite = {'quick': [lapsed, lapse_exe]}
 if has_core_features
-  e2e_programs += [lapsed, lapse_exe, liblapse, lapse_bench, lapsed_next, openapi, descriptor_set] + (features['pam'] ? [pam_lapse] : [])
+  e2e_programs += [lapsed, lapse_exe, liblapse, lapse_bench, lapsed_next, lapsed_previous_level, openapi, descriptor_set] + (features['pam'] ? [pam_lapse] : [])
   programs_of_suite += {
     'unit': [json_probe, make_corpus, planted_faults],
     'repository': [machine_pauses],

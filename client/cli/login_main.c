@@ -160,6 +160,7 @@ static lapse_result expect_at(struct cli *cli, const struct login_announced *ann
         result = lapse_client_new(&options, &client, error);
     if (!lapse_is_ok(result))
         return result;
+    cli_warn_about_expiry(cli, &options);
     result = expect_account(client, announced->key, error);
     lapse_client_free(client);
     return result;

@@ -249,7 +249,9 @@ static void print_names(FILE *out, const char *line, bool actions)
             names.resource = word;
         before = word;
     }
-    if (lapse_is_ok(cli_parse(&cli, argc, argv, &error)) && cli_connect(&cli) == CLI_OK)
+    const bool is_parsed = lapse_is_ok(cli_parse(&cli, argc, argv, &error));
+    cli.skips_expiry_warning = true; /* It would appear in the middle of the command line. */
+    if (is_parsed && cli_connect(&cli) == CLI_OK)
         (void)cli_list_each(&cli, &cli_offers, &(struct lapse_list_offers_args){cli.page_token}, print_name, &names,
                             &error)
             .code;

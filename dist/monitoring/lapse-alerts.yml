@@ -107,7 +107,7 @@ groups:
       # A critical finding counts until its own alert fires, because a finding that alternates between the severities
       # would otherwise restart the timers of both alerts.
       - alert: LapseWarningFinding
-        expr: max by (cluster, kind) ((lapse_findings{severity="warning",kind!~"node_unreachable|node_degraded|link_down|audit_corrupt|certificate_rejected|point_lost|exposure_open|revocation_pending|probe_inconclusive|quota_used|backup_old|audit_backup_old|webhook_failing|webhook_skipped"} or (lapse_findings{severity="critical",kind!~"no_quorum|node_unreachable|node_lease_lost|disk_low|audit_disputed|history_lost|point_cannot_serve|exposure_open|revocation_pending"} unless on (cluster, kind) ALERTS{alertname="LapseCriticalFinding",alertstate="firing"})) and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
+        expr: max by (cluster, kind) ((lapse_findings{severity="warning",kind!~"node_unreachable|node_degraded|link_down|audit_corrupt|certificate_rejected|point_lost|exposure_open|revocation_pending|probe_inconclusive|quota_used|backup_missing|backup_old|audit_backup_old|webhook_failing|webhook_skipped"} or (lapse_findings{severity="critical",kind!~"no_quorum|node_unreachable|node_lease_lost|disk_low|audit_disputed|history_lost|point_cannot_serve|exposure_open|revocation_pending"} unless on (cluster, kind) ALERTS{alertname="LapseCriticalFinding",alertstate="firing"})) and on (cluster, instance) lapse_ready == 1 unless on (cluster, instance) instance:lapse_view:superseded) >= 1
         for: 5m
         labels: {severity: warning}
         annotations:

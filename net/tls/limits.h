@@ -18,5 +18,7 @@
 /* Maximum number of revoked certificates that a process remembers, at about 130 bytes each. It exceeds the number of
  * CRL entries that fit into one CA file. */
 #define LIMIT_REVOCATIONS 200000u
+/* Maximum number of CRLs that a node or an enforcement point keeps in its state. A CA usually needs one. */
+#define LIMIT_KEPT_CRLS 256u
 
 #endif

@@ -9,6 +9,9 @@
 
 #include "base/check.h"
 #include "base/hash_table.h"
+#include "base/minmax.h"
+#include "net/tls/crl_set.h"
+#include "net/tls/kept_crls.h"
 #include "net/tls/limits.h"
 
 struct ca_id {
@@ -51,13 +54,8 @@ static struct ca_id identify_by_name(const X509_NAME *name)
 
 static struct ca_id identify_signer(X509_CRL *crl, const STACK_OF(X509) * cas)
 {
-    for (int i = 0; i < sk_X509_num(cas); i++) {
-        const X509 *ca = sk_X509_value(cas, i);
-        if (X509_NAME_cmp(X509_get_subject_name(ca), X509_CRL_get_issuer(crl)) == 0 &&
-            X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1)
-            return identify_by_key(ca);
-    }
-    return identify_by_name(X509_CRL_get_issuer(crl));
+    const X509 *ca = crl_find_signer(crl, cas);
+    return ca != NULL ? identify_by_key(ca) : identify_by_name(X509_CRL_get_issuer(crl));
 }
 
 static struct revocation_key build_key(struct ca_id ca, const ASN1_INTEGER *serial)
@@ -77,15 +75,6 @@ static struct revocation *find_entry(struct ca_id ca, const ASN1_INTEGER *serial
     return entry;
 }
 
-/* Returns whether the entry releases a certificate that was on hold, instead of revoking it. */
-static bool is_release(const X509_REVOKED *listed)
-{
-    ASN1_ENUMERATED *reason = X509_REVOKED_get_ext_d2i(listed, NID_crl_reason, NULL, NULL);
-    const bool result = reason != NULL && ASN1_ENUMERATED_get(reason) == CRL_REASON_REMOVE_FROM_CRL;
-    ASN1_ENUMERATED_free(reason);
-    return result;
-}
-
 /* Adds the CRL's entries at the end of the table, or moves them there. */
 static void add_crl(X509_CRL *crl, struct ca_id signer)
 {
@@ -94,7 +83,7 @@ static void add_crl(X509_CRL *crl, struct ca_id signer)
     for (int i = 0; i < sk_X509_REVOKED_num(entries); i++) {
         const X509_REVOKED *listed = sk_X509_REVOKED_value(entries, i);
         const ASN1_INTEGER *serial = X509_REVOKED_get0_serialNumber(listed);
-        if (is_release(listed))
+        if (crl_entry_is_release(listed))
             continue;
         /* An earlier file may have had this CRL without its CA. */
         struct revocation *entry = find_entry(name, serial);
@@ -144,6 +133,7 @@ static bool is_duplicate(const STACK_OF(X509) * cas, int index)
 
 void revocations_remember(const char *ca_file, const STACK_OF(X509) * cas, const STACK_OF(X509_CRL) * crls)
 {
+    const size_t n_only_kept = kept_crls_merge(cas, crls);
     CHECK(pthread_mutex_lock(&lock) == 0);
     n_loads++;
     for (int i = 0; i < sk_X509_CRL_num(crls); i++)
@@ -154,6 +144,7 @@ void revocations_remember(const char *ca_file, const STACK_OF(X509) * cas, const
         const struct ca_id ca = identify_by_key(sk_X509_value(cas, i));
         report.n_missing += is_duplicate(cas, i) ? 0 : count_missing(&ca);
     }
+    report.n_missing = max_u64(report.n_missing, n_only_kept);
     if (current_observer != NULL && (report.n_missing != n_missing_reported || report.n_evicted > 0))
         current_observer(&report);
     n_missing_reported = report.n_missing;
@@ -169,7 +160,7 @@ bool revocations_contain(const X509 *certificate, const X509 *issuer)
         table != NULL && (find_entry(identify_by_name(X509_get_issuer_name(certificate)), serial) != NULL ||
                           (issuer != NULL && find_entry(identify_by_key(issuer), serial) != NULL));
     CHECK(pthread_mutex_unlock(&lock) == 0);
-    return is_listed;
+    return is_listed || (issuer != NULL && kept_crls_contain(certificate, issuer));
 }
 
 void revocations_set_observer(void (*observer)(const struct revocations_report *report))

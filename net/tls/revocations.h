@@ -8,6 +8,8 @@
  * serial numbers. The entry thus has an effect only while that CA is trusted. If no CA in the file has signed a CRL,
  * its entries name the CA as the CRL does, by the subject.
  *
+ * Nodes and enforcement points also keep the newest CRLs across restarts (kept_crls.h). These functions include them.
+ *
  * Any thread may call these functions. */
 #ifndef LAPSE_NET_TLS_REVOCATIONS_H
 #define LAPSE_NET_TLS_REVOCATIONS_H

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "node/audit/limits.h"
 #include "node/shared/metrics.h"
 #include "proto/api/encode.h"
 
@@ -61,6 +62,10 @@ static struct audit_position position_of(const struct store *store)
 #define STALLED_CHECKS_MAX 200u
 /* Number of checks after which a failure of the writer is reported. It covers a retry, so a single error is not. */
 #define UNWRITABLE_CHECKS 20u
+/* A failing writer leaves no capacity for new grants after this many checks, or with this many queued bytes. The rest
+ * of the queue is for the records of revocations and expiries. */
+#define BACKLOG_CHECKS_MAX 300u
+#define BACKLOG_BYTES_MAX (LIMIT_AUDIT_QUEUE_BYTES / 4)
 /* The replay after a start pauses while the queue is this full, in percent. The leader slows commands down only above
  * this level (raft/time/throttle.c). */
 #define REPLAY_PRESSURE_MAX 50u
@@ -203,9 +208,17 @@ const struct audit_status *audit_feed_get_status(const struct audit_feed *feed)
     return &feed->seen;
 }
 
+bool audit_feed_is_backlogged(const struct audit_feed *feed)
+{
+    if (feed->seen.is_stuck)
+        return feed->seen.queued_bytes >= BACKLOG_BYTES_MAX || feed->backlog_checks >= BACKLOG_CHECKS_MAX;
+    /* A busy cluster could fill the queue before a hung writer counts as stalled. */
+    return feed->backlog_checks >= REPLAY_WAIT_CHECKS && feed->seen.queued_bytes >= LIMIT_AUDIT_QUEUE_BYTES / 2;
+}
+
 bool audit_feed_is_unwritable(const struct audit_feed *feed)
 {
-    return feed->seen.is_stuck && feed->backlog_checks >= UNWRITABLE_CHECKS;
+    return (feed->seen.is_stuck && feed->backlog_checks >= UNWRITABLE_CHECKS) || audit_feed_is_backlogged(feed);
 }
 
 /* Logs a stalled writer. Nothing waits for the audit's disk, so a stall would otherwise go unnoticed. */

@@ -38,6 +38,9 @@ void audit_feed_flush(struct audit_feed *feed);
 bool audit_feed_is_full(const struct audit_feed *feed);
 /* Returns whether records have waited for several seconds because the writer fails or is stalled. */
 bool audit_feed_is_unwritable(const struct audit_feed *feed);
+/* Returns whether the audit is unwritable, and the size or the age of its queue leaves no capacity for the records
+ * of new grants. */
+bool audit_feed_is_backlogged(const struct audit_feed *feed);
 /* Updates the metrics and checks the writer, in each round of housekeeping. `has_only_lost_gaps` means that no member
  * can fill this node's gaps, which then do not count as lag. */
 void audit_feed_check(struct audit_feed *feed, bool has_only_lost_gaps);

@@ -41,6 +41,7 @@ struct backups {
     int64_t requested_us;
     int64_t begun_ms;      /* In cluster time. */
     int64_t saved_audit_s; /* The time of the last audit backup in that file. */
+    int64_t saved_since_s; /* The time since which the cluster has served, in that file. */
     struct side_file file;
     /* `backup_ms` is the time of the newest confirmed backup. `saved_ms` is the value of `backup_ms` in the file
      * `backup`. */
@@ -224,10 +225,12 @@ struct backups *backups_open(const struct core_context *context, struct audit_fe
     side_file_open(&backup->file, context->disk, "backup", FILE_BYTES_MAX);
     if (lapse_is_ok(side_file_read(&backup->file, NULL)) &&
         slice_to_cstr(buf_slice(&backup->file.image), text, sizeof text) &&
-        sscanf(text, "lapse backup 1 %" SCNd64 " %" SCNd64, &backup->backup_ms, &backup->saved_audit_s) >= 1)
+        sscanf(text, "lapse backup 1 %" SCNd64 " %" SCNd64 " %" SCNd64, &backup->backup_ms, &backup->saved_audit_s,
+               &backup->saved_since_s) >= 1)
         backup->saved_ms = backup->backup_ms;
     publish_newest(backup);
     node_health_record_audit_backup(health, backup->saved_audit_s);
+    node_health_record_serving_since(health, backup->saved_since_s);
     return backup;
 }
 
@@ -239,14 +242,17 @@ void backups_housekeep(struct backups *backup)
         /* Respond without data, so that the client requests the chunk again. */
         respond_with_chunk(backup, take_call(backup), 0, slice_of(NULL, 0));
     const int64_t audit_s = node_health_get_audit_backup_s(backup->health);
-    if ((backup->backup_ms == backup->saved_ms && audit_s == backup->saved_audit_s) ||
+    const int64_t since_s = node_health_get_serving_since_s(backup->health);
+    if ((backup->backup_ms == backup->saved_ms && audit_s == backup->saved_audit_s &&
+         since_s == backup->saved_since_s) ||
         !side_file_is_free(&backup->file))
         return;
     buf_clear(&backup->file.image);
-    CHECK(lapse_is_ok(
-        buf_printf(&backup->file.image, "lapse backup 1 %" PRId64 " %" PRId64 "\n", backup->backup_ms, audit_s)));
+    CHECK(lapse_is_ok(buf_printf(&backup->file.image, "lapse backup 1 %" PRId64 " %" PRId64 " %" PRId64 "\n",
+                                 backup->backup_ms, audit_s, since_s)));
     side_file_write(&backup->file);
     backup->saved_audit_s = audit_s;
+    backup->saved_since_s = since_s;
     backup->saved_ms = backup->backup_ms;
 }
 

@@ -30,6 +30,10 @@
 /* The next two thresholds are those of the alerts LapseBackupOld and LapseRevocationOpen. */
 #define BACKUP_OLD_MS (25 * HOUR_MS)
 #define REVOCATION_PENDING_MS 30000
+/* A new cluster may have no backup for this time. */
+#define BACKUP_MISSING_MS (2 * DAY_MS)
+/* The highest feature level whose rules fix a security problem. */
+#define LEVEL_WITH_SECURITY_FIXES LEVEL_SEVENTH
 #define CLOCK_OFFSET_S 5
 /* The age at which LapseAuditBackupOld fires. */
 #define AUDIT_BACKUP_OLD_MS HOUR_MS
@@ -124,6 +128,26 @@ static void check_offline_certificates(struct collector *collector)
                               binding.certificate_expires_ms);
 }
 
+static void check_crls(struct collector *collector)
+{
+    const struct diagnosis *diagnosis = collector->diagnosis;
+    for (uint32_t i = 0; i < diagnosis->n_members; i++) {
+        const struct diagnosis_member *member = &diagnosis->members[i];
+        const struct crl_lag *lag = &collector->health->crl_lags[i];
+        const int64_t lag_ms = clock_boot_ms() - lag->since_ms;
+        if (member->is_connected && lag->id == member->id && lag->ahead_id != 0 && lag_ms >= CRL_LAG_CRITICAL_MS)
+            findings_add_node(&collector->restricted, FINDING_CRL_BEHIND, FINDING_CRITICAL, member->id,
+                              "node %" PRIu64 " has lacked a CRL of node %" PRIu64
+                              " for %s, so it may accept revoked certificates",
+                              member->id, lag->ahead_id, format_duration(lag_ms).text);
+        if ((member->health.faults & PEER_FAULT_CA_FILE_OUTDATED) != 0)
+            findings_add_node(&collector->restricted, FINDING_CA_FILE_OUTDATED, FINDING_WARNING, member->id,
+                              "the CA file of node %" PRIu64 " lacks revocations of an earlier CRL, which the node "
+                              "still applies",
+                              member->id);
+    }
+}
+
 /* --- Nodes -------------------------------------------------------------------------------------------------------- */
 
 /* A point moves to any node that can renew its lease, so the loss at one node is no evidence of denied access. */
@@ -201,21 +225,56 @@ static void check_versions(struct collector *collector)
             return;
         }
     }
-    if (diagnosis->n_members > 0 && level > store_level(collector->store))
-        findings_add(collector->findings, FINDING_UPGRADE_PENDING, FINDING_NOTICE, "",
-                     "all nodes support feature level %u, but the cluster is at %u", level,
-                     store_level(collector->store));
+    const uint32_t current = store_level(collector->store);
+    const bool lacks_fixes = current < LEVEL_WITH_SECURITY_FIXES;
+    if (diagnosis->n_members > 0 && level > current)
+        findings_add(collector->findings, FINDING_UPGRADE_PENDING, lacks_fixes ? FINDING_WARNING : FINDING_NOTICE, "",
+                     "all nodes support feature level %u, but the cluster is at %u%s", level, current,
+                     lacks_fixes ? ", which lacks security fixes" : "");
+}
+
+/* Returns the number of webhooks in `other` that `own` lacks. */
+static uint32_t count_missing_webhooks(const struct webhook_set *own, const struct webhook_set *other)
+{
+    uint32_t n_missing = 0;
+    for (uint32_t i = 0; own->is_known && i < other->n; i++) {
+        uint32_t k = 0;
+        while (k < own->n && own->name_hashes[k] != other->name_hashes[i])
+            k++;
+        n_missing += k == own->n;
+    }
+    return n_missing;
+}
+
+static void check_webhook_sets(struct collector *collector, const struct diagnosis_member *member)
+{
+    const struct diagnosis *diagnosis = collector->diagnosis;
+    for (uint32_t i = 0; i < diagnosis->n_members; i++) {
+        const uint32_t n = count_missing_webhooks(&member->health.webhooks, &diagnosis->members[i].health.webhooks);
+        if (n == 0)
+            continue;
+        findings_add_node(&collector->restricted, FINDING_WEBHOOKS_DIFFER, FINDING_WARNING, member->id,
+                          "node %" PRIu64 " lacks %u webhook%s of node %" PRIu64
+                          ", so deliveries stop while it is the leader",
+                          member->id, n, n == 1 ? "" : "s", diagnosis->members[i].id);
+        return;
+    }
 }
 
 static void check_backups(struct collector *collector)
 {
     const struct diagnosis *diagnosis = collector->diagnosis;
     const int64_t last_ms = collector->health->own.last_backup_s * 1000;
+    const int64_t since_ms = collector->health->own.serving_since_s * 1000;
     /* A node that has not reported its health yet may have recorded a newer backup. */
     for (uint32_t i = 0; i < diagnosis->n_members; i++)
         if (diagnosis->members[i].is_connected && diagnosis->members[i].health.ca_expires_s == 0)
             return;
-    if (last_ms == 0)
+    if (last_ms == 0 && since_ms != 0 && collector->time_ms - since_ms >= BACKUP_MISSING_MS)
+        findings_add(collector->findings, FINDING_BACKUP_MISSING, FINDING_WARNING, "",
+                     "the nodes have no record of a stored backup, although the cluster has run for %s",
+                     format_duration(collector->time_ms - since_ms).text);
+    else if (last_ms == 0)
         findings_add(collector->findings, FINDING_BACKUP_MISSING, FINDING_NOTICE, "",
                      "the nodes have no record of a stored backup");
     else if (collector->time_ms - last_ms > BACKUP_OLD_MS)
@@ -283,6 +342,9 @@ static void check_cluster(struct collector *collector)
     if (store_cluster_time(collector->store)->unverified)
         findings_add(collector->findings, FINDING_TIME_UNVERIFIED, FINDING_CRITICAL, "",
                      "cluster time is unverified, so all access is denied");
+    if (collector->health->is_audit_blocked)
+        findings_add(collector->findings, FINDING_AUDIT_BLOCKED, FINDING_CRITICAL, "",
+                     "new grants are refused until a node can write its audit database");
     if (store_epoch_start(collector->store, &start) && start.opened_ms == 0)
         findings_add(collector->findings, FINDING_CLUSTER_CLOSED, FINDING_CRITICAL, "",
                      "the cluster was restored, and serves only operators");
@@ -351,6 +413,7 @@ static const struct {
     [POINT_IS_UNKNOWN] = {FINDING_POINT_UNKNOWN, FINDING_WARNING},
     [POINT_IS_CHECK_ONLY] = {FINDING_POINT_CHECK_ONLY, FINDING_NOTICE},
     [POINT_BLOCKS_RETENTION] = {FINDING_POINT_BLOCKS_RETENTION, FINDING_WARNING},
+    [POINT_REACHES_ONE_NODE] = {FINDING_POINT_SINGLE_NODE, FINDING_WARNING},
     /* The named certificates expire first, so they already have the highest severity of all. */
     [POINT_CERTIFICATE_IS_DUE] = {FINDING_CERTIFICATE_EXPIRING, FINDING_WARNING},
 };
@@ -379,6 +442,10 @@ static void add_point(struct findings *findings, enum point_condition condition,
                      "%s confirms no revisions, so ended grants are not deleted and keep counting towards their "
                      "requesters' quotas",
                      culprit);
+    else if (condition == POINT_REACHES_ONE_NODE)
+        findings_add(findings, kind, severity, culprit,
+                     "%s reaches only node %" PRIu64 ", so the failure of that node can interrupt access", culprit,
+                     contact->node_id);
     else if (contact->node_id == 0)
         findings_add(findings, kind, severity, culprit, "%s is silent, and is connected to no node", culprit);
     else
@@ -562,9 +629,12 @@ static void check_all(struct collector *collector)
     const struct diagnosis *diagnosis = collector->diagnosis;
     diagnosis_add_findings(diagnosis, collector->findings);
     check_cluster(collector);
-    for (uint32_t i = 0; i < diagnosis->n_members; i++)
+    for (uint32_t i = 0; i < diagnosis->n_members; i++) {
         check_node(collector, &diagnosis->members[i]);
+        check_webhook_sets(collector, &diagnosis->members[i]);
+    }
     check_node_certificates(collector);
+    check_crls(collector);
     check_versions(collector);
     check_backups(collector);
     check_audit_backup(collector);

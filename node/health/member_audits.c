@@ -16,6 +16,12 @@ static const struct audit_member *find_member(const struct audit_coverage *cover
     return NULL;
 }
 
+static bool get_recent_hello(const struct node_health *health, uint64_t id, struct peer_last_hello *hello)
+{
+    return peers_last_hello(health->context->peers, id, hello) &&
+           uv_now(health->context->loop) - hello->received_ms < INVENTORY_VALID_MS;
+}
+
 /* Updates the coverage to the current members and their latest reports. */
 static void collect_inventories(struct node_health *health)
 {
@@ -28,8 +34,7 @@ static void collect_inventories(struct node_health *health)
         if (members[i].id == health->context->config.node_id) {
             member->inventory = health->own.audit;
             member->is_replaying = (health->own.faults & PEER_FAULT_REPLAYING) != 0;
-        } else if (peers_last_hello(health->context->peers, members[i].id, &hello) &&
-                   uv_now(health->context->loop) - hello.received_ms < INVENTORY_VALID_MS) {
+        } else if (get_recent_hello(health, members[i].id, &hello)) {
             member->inventory = hello.health.audit;
             member->is_replaying = (hello.health.faults & PEER_FAULT_REPLAYING) != 0;
         }
@@ -70,11 +75,37 @@ static void update_coverage(struct node_health *health)
     update_loss(health, &previous);
 }
 
+/* Returns whether a member with a recent report, other than this node, can write its audit database. */
+static bool has_other_writer(const struct node_health *health)
+{
+    for (uint32_t i = 0; i < health->coverage.n_members; i++) {
+        const uint64_t id = health->coverage.members[i].id;
+        struct peer_last_hello hello;
+        if (id != health->context->config.node_id && get_recent_hello(health, id, &hello) &&
+            (hello.health.faults & PEER_FAULT_AUDIT_UNWRITABLE) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* One writer is enough, because the other members fetch its records later. */
+static void update_admission(struct node_health *health)
+{
+    const bool is_blocked = audit_feed_is_backlogged(health->sources.audit) && !has_other_writer(health);
+    if (is_blocked && !health->is_audit_blocked)
+        log_error("new grants are refused until a node can write its audit database; revocations still work");
+    else if (!is_blocked && health->is_audit_blocked)
+        log_info("a node can write its audit database; accepting new grants again");
+    health->is_audit_blocked = is_blocked;
+    replica_set_audit_blocked(health->context->replica, is_blocked);
+}
+
 void member_audits_compare(struct node_health *health)
 {
     memmove(health->revisions + 1, health->revisions, HEALTH_BEHIND_ROUNDS * sizeof *health->revisions);
     health->revisions[0] = store_revision(context_store(health->context));
     update_coverage(health);
+    update_admission(health);
 }
 
 void member_audits_diagnose(const struct node_health *health, struct diagnosis *diagnosis)

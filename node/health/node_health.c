@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
+#include "net/tls/kept_crls.h"
 #include "node/audit/audit_feed.h"
 #include "node/health/certificate_monitor.h"
 #include "node/health/disk_monitor.h"
@@ -110,6 +111,7 @@ static void measure_faults(struct node_health *health)
     const enum replica_memory memory = memory_monitor_state(health->sources.memory);
     const struct audit_status *audit = audit_feed_get_status(health->sources.audit);
     const struct replica_status status = context_get_status(health->context);
+    const bool is_ca_file_outdated = kept_crls_summarize(&own->crls);
     own->faults =
         (leases_loss_reason(health->sources.leases) != NULL ? PEER_FAULT_NO_LEASE : 0) |
         (disk_monitor_is_low(health->sources.disk) ? PEER_FAULT_DISK_LOW : 0) |
@@ -122,7 +124,8 @@ static void measure_faults(struct node_health *health)
         (disk_monitor_has_missing_files(health->sources.disk) ? PEER_FAULT_FILES_MISSING : 0) |
         (audit_feed_is_unwritable(health->sources.audit) ? PEER_FAULT_AUDIT_UNWRITABLE : 0) |
         (has_skipped_webhook_event(health) ? PEER_FAULT_WEBHOOK_SKIPPED : 0) |
-        (status.is_replaying ? PEER_FAULT_REPLAYING : 0) | (has_recent_rollback(health) ? PEER_FAULT_HISTORY_LOST : 0);
+        (status.is_replaying ? PEER_FAULT_REPLAYING : 0) | (has_recent_rollback(health) ? PEER_FAULT_HISTORY_LOST : 0) |
+        (is_ca_file_outdated ? PEER_FAULT_CA_FILE_OUTDATED : 0);
     own->clock_offset_s = clamp_u32(llabs(health->context->time_ahead_ms) / 1000);
     own->certificate_expires_s = certificate_monitor_find_first(health->sources.certificates).until_s;
     own->ca_expires_s = tls_identity_authority_validity(peers_identity(health->context->peers)).until_s;
@@ -189,6 +192,7 @@ static void measure_members(struct node_health *health, uint64_t commit_index)
         /* Each backup is confirmed to only one node. */
         node_health_record_backup(health, hello.health.last_backup_s);
         node_health_record_audit_backup(health, hello.health.last_audit_backup_s);
+        node_health_record_serving_since(health, hello.health.serving_since_s);
     }
     memmove(health->committed + 1, health->committed, HEALTH_BEHIND_ROUNDS * sizeof *health->committed);
     health->committed[0] = commit_index;
@@ -280,13 +284,11 @@ const char *node_health_explain_no_quorum(const struct node_health *health)
     return reason;
 }
 
-static void publish_metrics(const struct node_health *health)
+static void publish_metrics(const struct node_health *health, const struct diagnosis *diagnosis)
 {
-    struct diagnosis diagnosis;
     struct member_metrics members[LIMIT_PEERS];
-    node_health_diagnose(health, &diagnosis);
-    for (uint32_t i = 0; i < diagnosis.n_members; i++) {
-        const struct diagnosis_member *member = &diagnosis.members[i];
+    for (uint32_t i = 0; i < diagnosis->n_members; i++) {
+        const struct diagnosis_member *member = &diagnosis->members[i];
         members[i] =
             (struct member_metrics){.id = member->id,
                                     .condition = diagnosis_condition_name(member->condition),
@@ -296,7 +298,7 @@ static void publish_metrics(const struct node_health *health)
                                                [MEMBER_METRIC_LAG] = (double)member->lag_entries,
                                                [MEMBER_METRIC_LOCAL] = member->id == health->context->config.node_id}};
     }
-    member_metrics_set(members, diagnosis.n_members);
+    member_metrics_set(members, diagnosis->n_members);
 }
 
 /* --- Reports ------------------------------------------------------------------------------------------------------ */
@@ -335,6 +337,22 @@ int64_t node_health_get_audit_backup_s(const struct node_health *health)
     return health->own.last_audit_backup_s;
 }
 
+void node_health_record_serving_since(struct node_health *health, int64_t time_s)
+{
+    if (time_s > 0 && (health->own.serving_since_s == 0 || time_s < health->own.serving_since_s))
+        health->own.serving_since_s = time_s;
+}
+
+int64_t node_health_get_serving_since_s(const struct node_health *health)
+{
+    return health->own.serving_since_s;
+}
+
+void node_health_set_webhooks(struct node_health *health, struct webhook_set webhooks)
+{
+    health->own.webhooks = webhooks;
+}
+
 void node_health_count_history_mismatch(struct node_health *health)
 {
     health->edge_mismatches++;
@@ -349,6 +367,8 @@ void node_health_housekeep(struct node_health *health)
     measure_syncs(health, now_ms);
     measure_faults(health);
     measure_members(health, status.commit_index);
+    if (health->context->has_served)
+        node_health_record_serving_since(health, store_time_ms(context_store(health->context)) / 1000);
     health->own.is_known = true;
     health->own.log_index = get_own_log_index(&status);
     health->own.disk_stalled_ms = clamp_u32(status.disk_stalled_ms);
@@ -359,7 +379,10 @@ void node_health_housekeep(struct node_health *health)
         health->sent_ms = now_ms;
         peers_send_position(health->context->peers);
     }
-    publish_metrics(health);
+    struct diagnosis diagnosis;
+    node_health_diagnose(health, &diagnosis);
+    crl_lag_update(health->crl_lags, &diagnosis, now_ms, max_i64(status.time_ms, tls_time_ms()));
+    publish_metrics(health, &diagnosis);
 }
 
 /* --- Lifecycle ---------------------------------------------------------------------------------------------------- */

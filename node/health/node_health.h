@@ -47,6 +47,12 @@ void node_health_record_backup(struct node_health *health, int64_t time_s);
 void node_health_record_audit_backup(struct node_health *health, int64_t time_s);
 /* Returns the Unix time of the newest audit backup that any member has reported, which a node saves. */
 int64_t node_health_get_audit_backup_s(const struct node_health *health);
+/* Records a Unix time at which the cluster has served, unless a member has reported an earlier one. 0 is ignored. */
+void node_health_record_serving_since(struct node_health *health, int64_t time_s);
+/* Returns the earliest such time, which a node saves, or 0. */
+int64_t node_health_get_serving_since_s(const struct node_health *health);
+/* Sets the webhooks that this node reports. */
+void node_health_set_webhooks(struct node_health *health, struct webhook_set webhooks);
 /* Records that a point was refused because it has seen history that this cluster lacks. Any thread. */
 void node_health_count_history_mismatch(struct node_health *health);
 

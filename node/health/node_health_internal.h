@@ -3,6 +3,7 @@
 #define LAPSE_NODE_HEALTH_NODE_HEALTH_INTERNAL_H
 
 #include "node/health/audit_coverage.h"
+#include "node/health/crl_lag.h"
 #include "node/health/lost_points.h"
 #include "node/health/node_health.h"
 #include "node/health/scim_mapping.h"
@@ -42,6 +43,7 @@ struct node_health {
     uint64_t committed[HEALTH_BEHIND_ROUNDS + 1]; /* Element i is the highest commit index known i rounds ago. */
     struct health_peer peers[LIMIT_PEERS];        /* By position in the configuration. */
     struct peer_health own;                       /* The latest report of this node. */
+    struct crl_lag crl_lags[LIMIT_PEERS];         /* By position in the configuration. */
     int64_t sent_ms;                              /* Time at which a report was last sent. */
     /* History mismatches that the edge threads have counted. Only this member is written by other threads. */
     _Atomic(uint64_t) edge_mismatches;
@@ -56,6 +58,7 @@ struct node_health {
     /* member_audits.c: the results of the last comparison of the members. */
     struct audit_coverage coverage;
     struct audit_loss loss;
+    bool is_audit_blocked; /* No member can write its audit database, so new grants are refused. */
     uint64_t revisions[HEALTH_BEHIND_ROUNDS + 1]; /* Element i is the store's revision i comparisons ago. */
 
     struct scim_mapping *scim_mapping; /* checks.c: each collection of findings continues this scan. */
@@ -64,7 +67,7 @@ struct node_health {
 };
 
 /* member_audits.c: updates this node's inventory, collects the other members' inventories, and determines which records
- * are lost. Call it in each round. */
+ * are lost and whether new grants must be refused. Call it in each round. */
 void member_audits_compare(struct node_health *health);
 /* Fills the audit's inputs of a diagnosis whose members are listed. */
 void member_audits_diagnose(const struct node_health *health, struct diagnosis *diagnosis);

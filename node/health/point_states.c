@@ -18,7 +18,8 @@ enum {
     ENTRY_CERTIFICATE_EXPIRES_S = 3,
     ENTRY_PROBLEM = 4,
     ENTRY_BLOCKS_RETENTION = 5,
-    ENTRY_EXPIRING_CA = 6
+    ENTRY_EXPIRING_CA = 6,
+    ENTRY_REACHES_ONLY_ONE_NODE = 7
 };
 
 struct point_record {
@@ -28,6 +29,7 @@ struct point_record {
     char *expiring_ca, *problem; /* NULL if there is none. */
     int64_t added_ms;            /* Reports about the point were ignored before this time. */
     int64_t confirmed_ms;        /* The last contact at which the point did not block retention, or `added_ms`. */
+    int64_t one_node_ms;         /* The first of the latest contacts at which it reached only one node, or 0. */
     bool is_silent;              /* The last pass found the point silent. */
     bool is_scanned;             /* The current pass has found the point in the store. */
 };
@@ -116,6 +118,8 @@ static void store_contact(struct point_record *record, const struct point_contac
     record->certificate_expires_s = contact->certificate_expires_s;
     if (!contact->blocks_retention)
         record->confirmed_ms = contact->time_ms;
+    if (!contact->reaches_only_one_node || record->one_node_ms == 0)
+        record->one_node_ms = contact->reaches_only_one_node ? contact->time_ms : 0;
     store_string(&record->expiring_ca, contact->expiring_ca);
     store_string(&record->problem, contact->problem);
 }
@@ -211,6 +215,9 @@ static void count_point(struct point_tally *tally, const struct point_states_inp
         add_culprit(tally, POINT_BLOCKS_RETENTION, point, record);
     if (record->certificate_expires_s != 0)
         add_culprit(tally, POINT_CERTIFICATE_IS_DUE, point, record);
+    if (state == POINT_CONNECTED && record->one_node_ms != 0 &&
+        input->now_ms - record->one_node_ms >= POINT_STATES_ONE_NODE_MS)
+        add_culprit(tally, POINT_REACHES_ONE_NODE, point, record);
 }
 
 static void put_entry(struct wire_writer *writer, uint64_t revision, const struct point_contact *contact,
@@ -223,6 +230,7 @@ static void put_entry(struct wire_writer *writer, uint64_t revision, const struc
     wire_put_bytes(writer, ENTRY_PROBLEM, slice_str(contact->problem));
     wire_put_uint(writer, ENTRY_BLOCKS_RETENTION, contact->blocks_retention);
     wire_put_bytes(writer, ENTRY_EXPIRING_CA, slice_str(contact->expiring_ca));
+    wire_put_uint(writer, ENTRY_REACHES_ONLY_ONE_NODE, contact->reaches_only_one_node);
     wire_end(writer, mark);
 }
 
@@ -316,8 +324,10 @@ static void receive_entry(struct point_states *states, uint64_t from, struct sli
             contact.blocks_retention = field.value != 0;
         else if (field.number == ENTRY_EXPIRING_CA && field.type == WIRE_BYTES && slice_is_text(field.bytes, false))
             is_valid &= slice_to_cstr(field.bytes, contact.expiring_ca, sizeof contact.expiring_ca);
+        else if (field.number == ENTRY_REACHES_ONLY_ONE_NODE && is_number)
+            contact.reaches_only_one_node = field.value != 0;
         else
-            is_valid &= field.number > ENTRY_EXPIRING_CA;
+            is_valid &= field.number > ENTRY_REACHES_ONLY_ONE_NODE;
     }
     if (is_valid && !reader.failed && record != NULL && is_current(record, &contact))
         store_contact(record, &contact);

@@ -29,7 +29,9 @@
 #define POINT_STATES_SYNCHRONIZING_MS 60000
 /* Time for which a point may keep the store from removing ended grants. An idle point confirms only once a minute. */
 #define POINT_STATES_UNCONFIRMED_MS 180000
-/* Maximum size of a report. An entry has at most 40 bytes in addition to its strings. */
+/* Time for which a point may reach only one node, because it has not reconnected to a restarted one yet. */
+#define POINT_STATES_ONE_NODE_MS 5000
+/* Maximum size of a report. An entry has at most 42 bytes in addition to its strings. */
 #define POINT_STATES_REPORT_BYTES (POINT_STATES_SLICE * (LIMIT_POINT_PROBLEM + VALIDITY_CA_SIZE + 48u))
 
 enum contact_state { POINT_UNKNOWN, POINT_CONNECTED, POINT_SYNCHRONIZING, POINT_SILENT, POINT_STATES };
@@ -42,6 +44,7 @@ struct point_contact {
     char expiring_ca[VALIDITY_CA_SIZE];    /* The CA that expires at that time, as in struct validity. */
     char problem[LIMIT_POINT_PROBLEM + 1]; /* Why the point cannot serve; empty if it reports no problem. */
     bool blocks_retention;                 /* The point has not confirmed store_unsettled_revision. */
+    bool reaches_only_one_node;
 };
 
 struct point_status {
@@ -57,6 +60,7 @@ enum point_condition {
     POINT_IS_CHECK_ONLY,
     POINT_BLOCKS_RETENTION,
     POINT_CERTIFICATE_IS_DUE,
+    POINT_REACHES_ONE_NODE,
     POINT_CONDITIONS
 };
 

@@ -55,6 +55,7 @@ int64_t leases_time_us(const struct leases *leases);
 /* Returns the validity of the certificate with which a point is connected. lease_node_find_owner returns the point. */
 struct validity core_point_certificate(const struct core_point *point);
 /* Reads the result of the last core_point_record_contact. Returns false if the edge has not recorded a contact yet. */
-bool core_point_read_contact(struct core_point *point, int64_t *time_ms, char problem[LIMIT_POINT_PROBLEM + 1]);
+bool core_point_read_contact(struct core_point *point, int64_t *time_ms, char problem[LIMIT_POINT_PROBLEM + 1],
+                             bool *reaches_only_one_node);
 
 #endif

@@ -1,4 +1,5 @@
 /* Validates a configuration for --check-config, and before a running node applies it. */
+#include "net/tls/kept_crls.h"
 #include "node/certificates.h"
 #include "node/identity/login_port/login_port.h"
 #include "node/identity/scim_port/scim_port.h"
@@ -11,6 +12,7 @@ static lapse_result check_certificates(const struct config *config, struct lapse
 {
     const struct tls_files files = certificates_files(config);
     struct tls_identity *identity = NULL;
+    kept_crls_open(config->data_dir, files.ca_file, kept_crls_log_error);
     lapse_result result = tls_identity_load(&files, &identity, error);
     if (lapse_is_ok(result))
         result = peers_check_certificate(config->node_id, identity, error);

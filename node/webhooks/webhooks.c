@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/sha256.h"
 #include "base/wire.h"
 #include "node/audit/audit.h"
 #include "node/shared/metrics.h"
@@ -586,6 +587,20 @@ static void replace_when_idle(struct webhooks *webhooks)
     free_hooks(webhooks);
     *webhooks = (struct webhooks){.context = webhooks->context, .audit = webhooks->audit};
     create_hooks(webhooks, &next);
+}
+
+struct webhook_set webhooks_describe(const struct webhooks *webhooks)
+{
+    struct webhook_set set = {.is_known = true, .n = webhooks->config.n};
+    CHECK(set.n <= LIMIT_HOOKS);
+    for (uint32_t i = 0; i < set.n; i++) {
+        const struct slice name = slice_str(webhooks->config.hooks[i].name);
+        uint8_t digest[SHA256_BYTES];
+        sha256_of(&name, 1, digest);
+        for (size_t k = 0; k < sizeof set.name_hashes[i]; k++)
+            set.name_hashes[i] = set.name_hashes[i] << 8 | digest[k];
+    }
+    return set;
 }
 
 void webhooks_housekeep(struct webhooks *webhooks)

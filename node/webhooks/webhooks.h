@@ -19,6 +19,7 @@
 #define LAPSE_NODE_WEBHOOKS_WEBHOOKS_H
 
 #include "node/context/context.h"
+#include "raft/peers/peer_health.h"
 
 struct audit;
 struct webhooks;
@@ -28,6 +29,8 @@ lapse_result webhooks_open(const struct core_context *context, struct audit *aud
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Reloads the webhooks. The new configuration takes effect as soon as no current webhook has work in progress. */
 void webhooks_reload(struct webhooks *webhooks);
+/* Returns the webhooks that are in effect. */
+struct webhook_set webhooks_describe(const struct webhooks *webhooks);
 /* Advances all webhooks. */
 void webhooks_housekeep(struct webhooks *webhooks);
 

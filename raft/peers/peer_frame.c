@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "base/minmax.h"
 #include "raft/limits.h"
 
 /* A receive buffer that has grown beyond this size is freed after its frame has been processed. */
@@ -41,7 +42,10 @@ enum {
     HELLO_LAST_AUDIT_BACKUP_S = 38,
     HELLO_CONNECTED_MEMBERS = 39,
     HELLO_REACHED_MEMBERS = 40,
-    HELLO_LAST_INDEX = 41
+    HELLO_LAST_INDEX = 41,
+    HELLO_SERVING_SINCE_S = 48,
+    HELLO_CRLS = 49,    /* Packed: changed_s, and then the members of each struct crl_summary_ca in order. */
+    HELLO_WEBHOOKS = 50 /* Packed: their number, and then the hashes. */
 };
 
 static void put_audit_inventory(struct wire_writer *writer, const struct audit_inventory *inventory)
@@ -55,6 +59,31 @@ static void put_audit_inventory(struct wire_writer *writer, const struct audit_i
         wire_put_element(writer, inventory->gaps[i].first);
         wire_put_element(writer, inventory->gaps[i].last);
     }
+    wire_end(writer, mark);
+}
+
+static void put_crls(struct wire_writer *writer, const struct crl_summary *summary)
+{
+    if (summary->n_cas == 0)
+        return;
+    const size_t mark = wire_begin(writer, HELLO_CRLS);
+    wire_put_element(writer, (uint64_t)summary->changed_s);
+    for (const struct crl_summary_ca *ca = summary->cas; ca < summary->cas + summary->n_cas; ca++) {
+        const uint64_t values[] = {ca->id, ca->digest, ca->n_revoked, ca->number, ca->issued_s, ca->is_required};
+        for (size_t i = 0; i < ARRAY_LEN(values); i++)
+            wire_put_element(writer, values[i]);
+    }
+    wire_end(writer, mark);
+}
+
+static void put_webhooks(struct wire_writer *writer, const struct webhook_set *webhooks)
+{
+    if (!webhooks->is_known)
+        return;
+    const size_t mark = wire_begin(writer, HELLO_WEBHOOKS);
+    wire_put_element(writer, webhooks->n);
+    for (uint32_t i = 0; i < webhooks->n; i++)
+        wire_put_element(writer, webhooks->name_hashes[i]);
     wire_end(writer, mark);
 }
 
@@ -95,6 +124,9 @@ lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
     wire_put_uint(&writer, HELLO_CONNECTED_MEMBERS, hello->health.connected_members);
     wire_put_uint(&writer, HELLO_REACHED_MEMBERS, hello->health.reached_members);
     wire_put_uint(&writer, HELLO_LAST_INDEX, hello->last_index);
+    wire_put_uint(&writer, HELLO_SERVING_SINCE_S, (uint64_t)hello->health.serving_since_s);
+    put_crls(&writer, &hello->health.crls);
+    put_webhooks(&writer, &hello->health.webhooks);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
@@ -131,6 +163,41 @@ static bool decode_audit_inventory(const struct wire_field *field, struct audit_
         inventory->gaps[inventory->n_gaps++] = gap;
     }
     return !reader.failed;
+}
+
+/* Skips the CAs beyond the limit, which a newer release may have raised. */
+static bool decode_crls(const struct wire_field *field, struct crl_summary *summary)
+{
+    struct wire_reader reader = wire_reader(field->bytes);
+    struct crl_summary_ca ca = {0};
+    uint64_t changed_s, is_required;
+    if (!wire_next_element(&reader, &changed_s))
+        return false;
+    *summary = (struct crl_summary){.changed_s = (int64_t)min_u64(changed_s, LIMIT_TIME_MS_MAX / 1000)};
+    while (summary->n_cas < CRL_SUMMARY_CAS && wire_next_element(&reader, &ca.id)) {
+        if (!wire_next_element(&reader, &ca.digest) || !wire_next_element(&reader, &ca.n_revoked) ||
+            !wire_next_element(&reader, &ca.number) || !wire_next_element(&reader, &ca.issued_s) ||
+            !wire_next_element(&reader, &is_required))
+            return false;
+        ca.is_required = is_required != 0;
+        summary->cas[summary->n_cas++] = ca;
+    }
+    return !reader.failed && summary->n_cas > 0;
+}
+
+static bool decode_webhooks(const struct wire_field *field, struct webhook_set *webhooks)
+{
+    struct wire_reader reader = wire_reader(field->bytes);
+    uint64_t n, hash;
+    *webhooks = (struct webhook_set){.is_known = true};
+    if (!wire_next_element(&reader, &n))
+        return false;
+    while (webhooks->n < min_u64(n, LIMIT_HOOKS)) {
+        if (!wire_next_element(&reader, &hash) || hash > UINT32_MAX)
+            return false;
+        webhooks->name_hashes[webhooks->n++] = (uint32_t)hash;
+    }
+    return true;
 }
 
 static bool decode_field(const struct wire_field *field, struct peer_hello *hello)
@@ -221,6 +288,12 @@ static bool decode_field(const struct wire_field *field, struct peer_hello *hell
         return decode_uint32(field, &hello->health.connected_members);
     case HELLO_REACHED_MEMBERS:
         return decode_uint32(field, &hello->health.reached_members);
+    case HELLO_SERVING_SINCE_S:
+        return decode_time_s(field, &hello->health.serving_since_s);
+    case HELLO_CRLS:
+        return field->type == WIRE_BYTES && decode_crls(field, &hello->health.crls);
+    case HELLO_WEBHOOKS:
+        return field->type == WIRE_BYTES && decode_webhooks(field, &hello->health.webhooks);
     case HELLO_POINTS:
         hello->points = field->bytes;
         return field->type == WIRE_BYTES;

@@ -1,12 +1,14 @@
-/* The measurements that a node reports to all other nodes in its Hello (peer_frame.h). Except for `audit` and
- * PEER_FAULT_REPLAYING, they serve only for diagnosis (node/health/diagnosis.h) and for the checks of planned changes
- * (node/health/viability.c). */
+/* The measurements that a node reports to all other nodes in its Hello (peer_frame.h). Except for `audit`,
+ * PEER_FAULT_REPLAYING and PEER_FAULT_AUDIT_UNWRITABLE, they serve only for diagnosis (node/health/diagnosis.h) and for
+ * the checks of planned changes (node/health/viability.c). */
 #ifndef LAPSE_RAFT_PEERS_PEER_HEALTH_H
 #define LAPSE_RAFT_PEERS_PEER_HEALTH_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/limits.h"
+#include "net/crl_summary.h"
 #include "raft/peers/audit_inventory.h"
 
 /* Problems that only a node itself can detect. The numbers are those of the peer protocol. */
@@ -25,6 +27,14 @@ enum peer_fault {
     PEER_FAULT_REPLAYING = 2048,        /* The node has not applied the Raft log with which it has started. */
     PEER_FAULT_COPY_ON_WRITE = 4096,    /* Its data directory is on a copy-on-write file system. */
     PEER_FAULT_WEBHOOK_SKIPPED = 8192,  /* As the leader, it has recently skipped an event of a webhook. */
+    PEER_FAULT_CA_FILE_OUTDATED = 16384, /* Its CA file lacks revocations that it has kept from an earlier file. */
+};
+
+/* The webhooks that a node would deliver as the leader. */
+struct webhook_set {
+    bool is_known; /* False for a node of 1.0.0-rc.4. */
+    uint32_t n;
+    uint32_t name_hashes[LIMIT_HOOKS];
 };
 
 struct peer_health {
@@ -43,9 +53,12 @@ struct peer_health {
     int64_t certificate_expires_s, ca_expires_s; /* The earliest expiry of its own and of its CA certificates. */
     int64_t last_backup_s;                       /* The newest backup that it has a report of, from any node. */
     int64_t last_audit_backup_s;                 /* Like last_backup_s, for the audit backup. */
+    int64_t serving_since_s; /* The earliest time at which any node has served this cluster, or 0. */
     /* Bit sets like slow_members, which include the node itself: the members to which it has an outgoing connection,
      * and those of them that respond. */
     uint32_t connected_members, reached_members;
+    struct crl_summary crls;
+    struct webhook_set webhooks;
 };
 
 #endif

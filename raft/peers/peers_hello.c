@@ -71,9 +71,14 @@ void peers_link_hello(struct peer_link *link, const char *refusal)
         hello.members = peers->handler.members(peers->arg, &hello.members_index);
     if (hello.members.len > PEER_MEMBERS_MAX)
         hello.members = slice_of(NULL, 0);
-    /* A list of gaps may exceed the limit of a link's first frame, so only the later reports include it. */
+    /* Some members could exceed the limit of a link's first frame, so only the later reports include them. */
     if (!link->up && hello.health.audit.n_gaps > 0)
         hello.health.audit = (struct audit_inventory){0};
+    if (!link->up) {
+        hello.health.serving_since_s = 0;
+        hello.health.crls.n_cas = 0;
+        hello.health.webhooks.is_known = false;
+    }
     buf_init(&bytes, link->up ? LIMIT_PEER_FRAME : LIMIT_PEER_HELLO);
     lapse_result result = peer_hello_encode(&hello, &bytes);
     CHECK(lapse_is_ok(result));

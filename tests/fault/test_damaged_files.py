@@ -77,6 +77,7 @@ KINDS = {
     "clock": Kind("clock"),
     "backup": Kind("backup"),
     "lost-points": Kind("lost-points"),
+    "kept-crls": Kind(r"kept-crls\.pem"),
     "refusals": Kind("refusals"),
     "dns-cache": Kind("dns-cache"),
     "dns-cache.lock": Kind(r"dns-cache\.lock"),
@@ -93,7 +94,7 @@ KINDS = {
     "segment-shm": Kind(r"audit/\d+\.db-shm"),
 }
 # Unfinished replacements of the files above, and files that were moved aside.
-TEMPORARY = r".*(\.tmp|-journal|\.db\.new.*|\.bad-\d+.*)|(dns-cache|audit/origin)\.\w{6}"
+TEMPORARY = r".*(\.tmp|-journal|\.db\.new.*|\.bad-\d+.*)|(dns-cache|audit/origin|kept-crls\.pem)\.\w{6}"
 SAMPLE = ("closed-segment", "flip", "running"), ("log", "truncate", "stopped")
 ROWS = [
     pytest.param(*row, marks=[] if row in SAMPLE else pytest.mark.long)
@@ -139,6 +140,8 @@ def prepared():
         cluster = stack.push(NamedCluster(settings=SETTINGS))
         start_with_small_segments(cluster, SEGMENT_RECORDS)
         victim = cluster.nodes[0]
+        cluster.pki.issue("stolen", "user/stolen")
+        cluster.output("operator", "pki", "revoke", cluster.pki.dir / "stolen.pem", "--dir", cluster.pki.dir)
         cluster.request_active(resource="bystander", duration_ms=86_400_000)
         with Point(cluster, "lost", scope=["lost/*"], lease_ms=2000) as point:
             point.pings = point.acknowledges = False
@@ -148,6 +151,7 @@ def prepared():
             eventually("the lost point is saved", lambda: list_files(victim)["lost-points"])
         assert not is_allowed(cluster, victim, "denied")
         cluster.output("operator", "cluster", "backup", cluster.dir / "backup", node=victim)
+        eventually("the CRL is saved", lambda: list_files(victim)["kept-crls"])
         eventually("the backup is noted", lambda: list_files(victim)["backup"])
         eventually("a segment is closed", lambda: not (victim.dir / "audit/000000000001.db-wal").exists())
         for node in cluster.nodes:

@@ -1,5 +1,7 @@
 """Tests the start of a node whose Raft log has more events than the audit queue holds."""
 
+import shutil
+import signal
 import time
 import unittest
 
@@ -14,9 +16,10 @@ pytestmark = pytest.mark.no_sanitizer
 
 class Replay(unittest.TestCase):
     def setUp(self):
-        """Leaves about 80 MiB of events only in the Raft log. A snapshot falls due after the queue has overflowed."""
+        """Leaves about 80 MiB of events only in the Raft log. A snapshot is due, and the audit writes fail. A
+        failing writer would make the node refuse the grants, so their records are removed afterwards."""
         self.cluster = cluster = Cluster(
-            nodes=1, settings={**long_log.NO_RATE_LIMITS, **BULK_REQUESTERS, "raft-snapshot-bytes": "30MiB"}
+            nodes=1, settings={**long_log.NO_RATE_LIMITS, **BULK_REQUESTERS, "raft-snapshot-bytes": "128MiB"}
         )
         self.node, self.failing, self.hung = cluster.nodes[0], cluster.dir / "failing", cluster.dir / "hung"
         switches = f"FAILING_AUDIT={self.failing}", f"HUNG_AUDIT={self.hung}"
@@ -24,8 +27,17 @@ class Replay(unittest.TestCase):
         self.enterContext(cluster)
         long_log.approve_load_automatically(cluster)
         self.grant, self.bystander = (cluster.request_active(duration_ms=3_600_000) for _ in range(2))
-        self.failing.touch()
+        self.node.kill(signal.SIGTERM)
+        earlier = shutil.copytree(self.node.dir / "audit", cluster.dir / "earlier-audit")
+        self.node.start()
         long_log.add_grants(cluster, 30_000, "x" * 1000)
+        self.node.kill()
+        shutil.rmtree(self.node.dir / "audit")
+        shutil.copytree(earlier, self.node.dir / "audit")
+        cluster.settings["raft-snapshot-bytes"] = "30MiB"
+        self.failing.touch()
+        cluster.renew("operator", self.node.start())
+        self.assertEqual(list(self.node.dir.glob("*.snapshot")), [])
 
     def restart(self):
         self.node.kill()

@@ -1,11 +1,13 @@
 """Tests nodes that replicate but do not store their data: their files are deleted, or their audit writes fail."""
 
+import concurrent.futures
 import shutil
 import unittest
 
 import pytest
 
-from tests.support.harness import BUILD, LAPSED, Cluster, eventually, run
+from tests.fault.long_log import approve_load_automatically
+from tests.support.harness import BUILD, LAPSED, LARGE_WRITES, Cluster, eventually, grpc, principal, refused, run
 
 pytestmark = pytest.mark.no_sanitizer
 
@@ -14,7 +16,7 @@ GATE = "cluster", "status", "--voters", "3"
 
 class StorageFindings(unittest.TestCase):
     def setUp(self):
-        self.cluster = cluster = Cluster()
+        self.cluster = cluster = Cluster(settings=LARGE_WRITES)
         self.switches = [cluster.dir / f"failing{node.id}" for node in cluster.nodes]
         for node, switch in zip(cluster.nodes, self.switches):
             node.place = ["env", f"LD_PRELOAD={BUILD}/tests/fault/libhung-disk.so", f"FAILING_AUDIT={switch}"]
@@ -85,3 +87,35 @@ class StorageFindings(unittest.TestCase):
             switch.unlink()
         self.wait_for_culprits("audit_unwritable")
         cluster.lapse("operator", *GATE)
+
+    def test_G9_new_grants_are_refused_only_while_no_node_can_write_its_audit_database(self):
+        cluster, leader = self.cluster, self.cluster.leader()
+        labels = [{"key": f"k{i:02}", "value": "v" * 250} for i in range(16)]
+        fields = {"subject": principal("dev2"), "resource": "load/table", "actions": ["read"], "labels": labels}
+        request = lambda: cluster.grants("dev2", "Request", justification="j" * 1000, duration_ms=600_000, **fields)
+        is_blocked = lambda: "audit_blocked" in {each.name for each in cluster.status(leader).findings}
+        approve_load_automatically(cluster)
+        self.grant, self.bystander = request().grant, request().grant
+        writer = self.switches[cluster.followers()[0].id - 1]
+        for switch in set(self.switches) - {writer}:
+            switch.touch()
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            while leader.metric("lapse_audit_queue_bytes") < 17 << 20:
+                list(pool.map(lambda _: request(), range(100)))
+        self.wait_for_culprits("audit_unwritable", *(n.id for n in cluster.nodes if self.switches[n.id - 1] != writer))
+        request()
+
+        writer.touch()
+        request()  # The last writer fails only when it has a record.
+        eventually("the status reports the refusal", is_blocked)
+        with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, "no node can write its audit database"):
+            request()
+        cluster.grants("operator", "Revoke", grant_id=self.grant.id, reason="still possible")
+        cluster.output("operator", "lock", "subject", "user:dev1", "--reason", "still possible", "--yes")
+        self.assertEqual(cluster.grants("dev2", "Get", grant_id=self.bystander.id).grant, self.bystander)
+
+        writer.unlink()
+        eventually("one node can write again", lambda: not is_blocked())
+        request()
+        query = "audit", "query", "--type", "LOCKED", "--timeout", "2m"
+        self.assertIn("user:dev1", cluster.output("auditor", *query, node=cluster.nodes[self.switches.index(writer)]))

@@ -14,3 +14,6 @@ next_command_args = ['-Wl,--wrap=command_decode', '-Wl,--wrap=command_spec_of']
 lapsed_next = executable('lapsed-next', next_command, files('next_release.c'),
   objects: lapsed.extract_all_objects(recursive: false), link_args: next_command_args + ['-Wl,--wrap=edge_open', '-Wl,--wrap=schema_find_method'],
   implicit_include_directories: false, dependencies: node_dep)
+lapsed_previous_level = executable('lapsed-previous-level', files('previous_level.c'),
+  objects: lapsed.extract_all_objects(recursive: false), link_args: '-Wl,--wrap=level_newest',
+  implicit_include_directories: false, dependencies: node_dep)

@@ -23,7 +23,7 @@ client/cli/login/login.c client/integrations/common/server_record.c client/integ
 client/integrations/mcp/call_record.c client/integrations/mcp/server_records.c client/integrations/pam/orphans.c
 client/lib/membership.c client/lib/program/program.c client/point/cgroup.c client/point/history_file.c
 client/point/location.c client/point/machine.c net/resolver.c node/audit/audit_sign.c node/audit/db/audit_db.c
-node/audit/db/audit_origin.c node/shared/memory.c raft/log/disk_posix.c bench/profiles/commands.c
+node/audit/db/audit_origin.c node/shared/memory.c raft/log/disk_posix.c bench/profiles/commands.c net/tls/kept_crls.c
 """
 # PAM defines the syntax of these files, and tests/integrations/pam/ compares the reader with PAM.
 READERS_OF_PAM_FILES = "client/agent/sessions/pam_services.c"

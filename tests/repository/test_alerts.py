@@ -85,6 +85,7 @@ OWN_ALERTS = {
     "warning": {
         "audit_backup_old": "LapseAuditBackupOld",
         "audit_corrupt": "LapseAuditCorrupt",
+        "backup_missing": "LapseBackupOld",
         "backup_old": "LapseBackupOld",
         "certificate_rejected": "LapseCertificateRejected",
         "exposure_open": "LapseExposureOpen",

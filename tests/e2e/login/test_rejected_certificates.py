@@ -3,6 +3,7 @@
 
 import json
 import shutil
+import signal
 import socket
 import ssl
 import unittest
@@ -57,7 +58,7 @@ class Rejected(unittest.TestCase):
         eventually("the node rejects the signer", lambda: "the signer's login CA is not in" in node.log())
         self.assertEqual(node.metric("lapse_certificate_rejected"), 1)
 
-    def test_an_older_ca_file_undoes_no_revocation_until_the_node_restarts(self):
+    def test_an_older_ca_file_undoes_no_revocation(self):
         cluster, node, ca_file = self.cluster, self.node, self.pki.dir / "ca.pem"
 
         def is_accepted(name):
@@ -71,16 +72,33 @@ class Rejected(unittest.TestCase):
         eventually("the other CRL applies", lambda: not is_accepted("auditor"))
         self.assertRegex(node.log(), r'the CA file lacks revocations of an earlier CRL.*"certificates":1\b')
         self.assertEqual((is_accepted("dev1"), is_accepted("dev2")), (True, False))
-        node.kill()
+
+        with open(ca_file, "a") as appended:
+            appended.write("  -----BEGIN X509 CRL-----\n")
+        eventually("the node rejects the file", lambda: node.metric("lapse_certificate_rejected") == 1)
+        self.assertRegex(node.log(), r"ca.pem:\d+: this PEM block is indented")
+
+        kept = node.dir / "kept-crls.pem"
+        node.kill(signal.SIGTERM)
+        ca_file.write_text(older)
+        kept.write_bytes(kept.read_bytes() + b"\0" * 100)
         node.start()
-        cluster.wait_ready()
-        self.assertEqual((is_accepted("dev2"), is_accepted("auditor")), (True, False))
+        self.assertIn("cannot read or save the kept CRLs", node.log())
+        self.assertEqual([is_accepted(name) for name in ("dev1", "dev2", "auditor")], [True, False, False])
+
+        node.kill(signal.SIGTERM)  # The documented way to undo a revocation.
+        kept.unlink()
+        node.start()
+        self.assertTrue(is_accepted("dev2"))
 
     def test_an_agent_keeps_its_certificate_and_applies_a_new_crl(self):
         (port,) = free_ports(1)
+        state = self.cluster.dir / "agent-state"
         self.cluster.request_active()
         self.pki = self.pki.copy(self.cluster.dir / "agent-pki")
-        agent = Agent(self.cluster, "agent", [self.node], point=f"[metrics]\nlisten = 127.0.0.1:{port}")
+        agent = Agent(
+            self.cluster, "agent", [self.node], point=f"state-directory = {state}\n[metrics]\nlisten = 127.0.0.1:{port}"
+        )
         config = self.cluster.dir / "agent.conf"
         config.write_text(config.read_text().replace(str(self.cluster.pki.dir), str(self.pki.dir)))
         self.addCleanup(agent.start().stop)
@@ -99,3 +117,7 @@ class Rejected(unittest.TestCase):
         eventually("the agent logs the reason", lambda: "was revoked by its CA" in agent.log())
         (self.pki.dir / "ca.pem").write_text(older)
         eventually("the agent logs the older CA file", lambda: "the CA file lacks revocations" in agent.log())
+        agent.stop()
+        logged = len(agent.log())
+        agent.launch()
+        eventually("the restarted agent rejects the node", lambda: "was revoked by its CA" in agent.log()[logged:])

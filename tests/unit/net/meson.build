@@ -12,6 +12,7 @@ unit_programs += {
   ), proto_dep],
   'tls': [files(
     'tls/test_certificate_file.c',
+    'tls/test_crl_set.c',
     'tls/test_revocations.c',
     'tls/test_tls.c',
     'tls/test_tls_anchors.c',

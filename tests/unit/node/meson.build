@@ -15,6 +15,7 @@ unit_programs += {
     'calls/test_write_shares.c',
     'edge/test_admission.c',
     'health/test_audit_coverage.c',
+    'health/test_crl_lag.c',
     'health/test_diagnosis.c',
     'health/test_disk_forecast.c',
     'health/test_findings.c',

@@ -90,7 +90,7 @@ announce() { echo "== $*"; }
 die() { echo "run.sh: $*" >&2 && exit 1; }
 warn() { echo "run.sh: warning: $*" >&2; }
 # first_error OUTPUT: prints the error message in the output of a failed `lapse` command.
-first_error() { grep -m 1 -oP '^lapse: \K.*' <<<"$1" || head -n 1 <<<"$1"; }
+first_error() { grep -m 1 -oP '^lapse: (?!warning: )\K.*' <<<"$1" || head -n 1 <<<"$1"; }
 
 # The work that this run could not do, by part. A part that is listed here is skipped in later steps.
 declare -A remaining=() is_unreachable=()

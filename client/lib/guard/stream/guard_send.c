@@ -221,7 +221,8 @@ static void send_ping(struct lapse_guard *guard)
     char problem[LIMIT_POINT_PROBLEM + 1];
     const struct guard_ping ping = {.sequence = guard_state_ping(&guard->writer->state, sent_us),
                                     .confirmed = confirmed,
-                                    .problem = describe_problem(guard, sent_us, problem)};
+                                    .problem = describe_problem(guard, sent_us, problem),
+                                    .reaches_only_one_node = guard->reaches_only_one_node};
     send_request(guard, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
     sender->pinged_us = sent_us;
     sender->pending_pings++;

@@ -22,6 +22,7 @@ import unittest.mock
 from tests.integrations.common.postgres import Postgres
 from tests.integrations.mcp.gateway import INITIALIZE, Raw
 from tests.integrations.proxy.database_proxy import SCHEMA, Proxy
+from tests.support import aged_state
 from tests.support.harness import (
     FAKETIME,
     LAPSE,
@@ -67,6 +68,12 @@ class BackdatedCluster(Cluster):
             return super().issued()
 
 
+class UpgradedCluster(BackdatedCluster):
+    """Its feature level has not been raised yet."""
+
+    init = aged_state.init_at_previous_level
+
+
 class TicketServer:
     """An MCP server that requires `secret`, and fails with HTTP 503 for the client named "faulty"."""
 
@@ -103,8 +110,9 @@ class Deployment(contextlib.ExitStack):
     """`points` maps each point's ID to its process, which has the attribute `metrics_port`. `undiscovered` has the
     names of the nodes that service discovery currently omits."""
 
-    def __init__(self, nodes=3):
+    def __init__(self, nodes=3, cluster_type=BackdatedCluster):
         super().__init__()
+        self.cluster_type = cluster_type
         self.n_nodes, self.points, self.undiscovered, self.tokens = nodes, {}, set(), {}
 
     def __enter__(self):
@@ -126,7 +134,7 @@ class Deployment(contextlib.ExitStack):
         self.callback(run, "umount", "--lazy", directory)
 
     def start_cluster(self):
-        cluster = self.cluster = BackdatedCluster(self.n_nodes, settings={**SMALL_DISKS, **LONG_LEASES})
+        cluster = self.cluster = self.cluster_type(self.n_nodes, settings={**SMALL_DISKS, **LONG_LEASES})
         self.dir = cluster.dir
         self.push(cluster.__exit__)
         for node in cluster.nodes:
@@ -169,12 +177,15 @@ class Deployment(contextlib.ExitStack):
 
     # --- Enforcement points -------------------------------------------------------------------------------------------
 
-    def add_point(self, name, program, settings, *arguments):
+    def add_point(self, name, program, settings, *arguments, only_node=None):
         """`settings` continues the section [point]."""
+        endpoints = ",".join(node.endpoint for node in self.cluster.nodes)
+        if only_node:
+            endpoints = f"{only_node.endpoint}\ndiscover-endpoints = no"
         certificate, key, ca_file = self.cluster.pki.files("proxy1")
         config, (metrics_port,) = self.dir / f"{name}.conf", free_ports(1)
         config.write_text(
-            f"[cluster]\nendpoints = {','.join(node.endpoint for node in self.cluster.nodes)}\n"
+            f"[cluster]\nendpoints = {endpoints}\n"
             f"certificate = {certificate}\nkey = {key}\nca-file = {ca_file}\n"
             f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n"
             f"[point]\nid = {name}\nlease-ms = {LEASE_MS}\nstate-directory = {self.dir}/{name}.state\n{settings}\n"
@@ -183,10 +194,10 @@ class Deployment(contextlib.ExitStack):
         point.metrics_port = metrics_port
         return point
 
-    def add_web_agent(self, name, termination):
+    def add_web_agent(self, name, termination, only_node=None):
         (port,) = free_ports(1)
         settings = f"scope = web/{name}\ntermination = {termination}\n[http]\nlisten = 127.0.0.1:{port}"
-        self.add_point(name, "agent", settings).port = port
+        self.add_point(name, "agent", settings, only_node=only_node).port = port
 
     def add_gateway(self, name, server, *arguments):
         (port,) = free_ports(1)

@@ -12,7 +12,8 @@ import unittest.mock
 
 from tests.integrations.common.health.deployment import BACKUP_JOB, wrong_clock
 from tests.integrations.common.postgres import TRUST
-from tests.support.harness import LAPSE, eventually, principal, run
+from tests.support import aged_state
+from tests.support.harness import BUILD, LAPSE, eventually, principal, run
 from tests.support.proxies import fetch
 
 MIB = 1 << 20
@@ -127,6 +128,80 @@ def shorten_certificates(deployment):
     install(365, "-9d")
 
 
+def restart_nodes(deployment, ids, prepare):
+    """Calls `prepare` for each node while all of them are stopped."""
+    for node in select_nodes(deployment, ids):
+        assert node.kill(signal.SIGTERM) == 0
+    for node in select_nodes(deployment, ids):
+        prepare(node)
+        node.launch()
+    wait_for_nodes(deployment)
+
+
+def configure_node(deployment, node_id, key, path, default):
+    """Restarts a node with a file of its own, which replaces `default`."""
+    deployment.cluster.settings[key] = lambda node: path if node.id == node_id else default
+    restart_nodes(deployment, [node_id], lambda _: None)
+    yield
+    del deployment.cluster.settings[key]
+    restart_nodes(deployment, [node_id], lambda _: None)
+
+
+def revoke_certificate(deployment, ids):
+    """Revokes a new certificate, and waits until these nodes have saved the CRL."""
+    pki, name = deployment.cluster.pki, f"stolen-{os.urandom(4).hex()}"
+    pki.issue(name, "user/stolen")
+    deployment.lapse("pki", "revoke", pki.dir / f"{name}.pem", "--dir", pki.dir)
+    crl = (pki.dir / "ca.pem").read_text().partition("-----END X509 CRL")[0]
+    for kept in [node.dir / "kept-crls.pem" for node in select_nodes(deployment, ids)]:
+        eventually("the CRL is saved", lambda: kept.exists() and crl in kept.read_text())
+
+
+def withhold_crl(deployment):
+    ca_file = deployment.cluster.pki.dir / "ca.pem"
+    older = shutil.copy(ca_file, deployment.dir / "older.pem")
+    with contextlib.contextmanager(configure_node)(deployment, 3, "tls-ca-file", older, ca_file):
+        revoke_certificate(deployment, [1, 2])
+        restart_nodes(deployment, [1, 2, 3], lambda node: aged_state.age_kept_crls(node, 600))
+        yield
+
+
+def roll_back_ca_file(deployment):
+    ca_file = deployment.cluster.pki.dir / "ca.pem"
+    older = shutil.copy(ca_file, deployment.dir / "older.pem")
+    revoke_certificate(deployment, [1, 2, 3])
+    yield from configure_node(deployment, 3, "tls-ca-file", older, ca_file)
+
+
+def add_webhook_to_one_node(deployment):
+    path = deployment.dir / "webhooks.conf"
+    path.write_text("[chat]\nurl = http://127.0.0.1:1/\nevents = LOCKED\n")
+    path.chmod(0o600)
+    yield from configure_node(deployment, 3, "webhooks-file", path, "")
+
+
+def omit_backups(deployment):
+    restart_nodes(deployment, [1, 2, 3], lambda node: aged_state.forget_backups(node, 2 * 86400))
+    yield
+    deployment.lapse("cluster", "backup", deployment.dir / "second.backup")
+
+
+def fail_audit_writes(deployment):
+    switch = deployment.dir / "failing-audit"
+    place = ["env", f"LD_PRELOAD={BUILD}/tests/fault/libhung-disk.so", f"FAILING_AUDIT={switch}"]
+    restart_nodes(deployment, [1, 2, 3], lambda node: setattr(node, "place", place))
+    switch.touch()
+    with deployment.granted("web/web"):
+        yield
+    switch.unlink()
+
+
+def postpone_upgrade(deployment):
+    """The deployment must have an UpgradedCluster."""
+    yield
+    deployment.lapse("cluster", "upgrade")
+
+
 # --- The store --------------------------------------------------------------------------------------------------------
 
 
@@ -177,6 +252,12 @@ def revoke_at_check_only_agent(deployment):
     deployment.revoke(grant, code=7)
     yield
     deployment.points.pop("legacy").stop()  # A notice about its earlier grants remains.
+
+
+def give_agent_one_node(deployment):
+    deployment.add_web_agent("remote", "sessions", only_node=deployment.cluster.nodes[0])
+    yield
+    deployment.points.pop("remote").stop()
 
 
 def fill_directory(deployment, name):
@@ -248,6 +329,12 @@ def expired_role(name, member, role):
     return Fault(name, (expire_role, member, role), finding, alerts=(general_alert("role_expired"),))
 
 
+def warning(name, injector, finding, kind):
+    return Fault(name, (injector,), finding, severity="warning", alerts=(general_alert(kind, "Warning"),))
+
+
+OLD_LEVEL = warning("level-lacks-fixes", postpone_upgrade, "which lacks security fixes", "upgrade_pending")
+
 ALL_POINTS = "web", "host", "orders", "tickets", "files"
 
 RESOURCE_FAULTS = [
@@ -314,6 +401,23 @@ FAULTS = [
         (shorten_certificates,),
         r"certificate of node \d expires in 11",
         alerts=tuple(("LapseCertificateExpiryImminent", {"instance": name}) for name in ("node2", "orders")),
+    ),
+    Fault("crl-withheld", (withhold_crl,), "node 3 has lacked a CRL of node", alerts=(general_alert("crl_behind"),)),
+    warning("ca-file-rolled-back", roll_back_ca_file, "CA file of node 3 lacks revocations", "ca_file_outdated"),
+    warning("webhooks-differ", add_webhook_to_one_node, "node 1 lacks 1 webhook of node 3", "webhooks_differ"),
+    warning("point-with-one-node", give_agent_one_node, "point remote reaches only node 1", "point_single_node"),
+    Fault(
+        "no-backup",
+        (omit_backups,),
+        "no record of a stored backup, although",
+        severity="warning",
+        alerts=(("LapseBackupOld",),),
+    ),
+    Fault(
+        "audit-blocked",
+        (fail_audit_writes,),
+        "new grants are refused until a node can write its audit database",
+        alerts=(general_alert("audit_blocked"), general_alert("audit_unwritable")),
     ),
     expired_role("last-approver-expired", principal("oncall"), "approver"),
     expired_role("backup-role-expired", BACKUP_JOB, "operator"),

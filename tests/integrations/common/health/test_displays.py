@@ -11,8 +11,8 @@ import signal
 import pytest
 
 from tests.integrations.common.health.alerts import IGNORED, Alerts
-from tests.integrations.common.health.deployment import Deployment
-from tests.integrations.common.health.faults import FAULTS, Fault
+from tests.integrations.common.health.deployment import Deployment, UpgradedCluster
+from tests.integrations.common.health.faults import FAULTS, OLD_LEVEL, Fault
 from tests.integrations.console.pages.visitor import Owner
 from tests.support.harness import eventually
 
@@ -28,10 +28,10 @@ def contains(text, pattern):
 class Displays(contextlib.ExitStack):
     """Each method `compare_*` returns the display's content if that contradicts the fault, and otherwise None."""
 
-    def __init__(self):
+    def __init__(self, **options):
         super().__init__()
         with contextlib.ExitStack() as stack:
-            self.deployment = stack.enter_context(Deployment())
+            self.deployment = stack.enter_context(Deployment(**options))
             self.alerts = stack.enter_context(Alerts(self.deployment, "shortened", is_shortened=True))
             self.operator = stack.enter_context(Owner(self.deployment.cluster, "operator"))
             self.alerts.wait_scraped()
@@ -127,6 +127,13 @@ def use_displays(shared):
 def test_all_displays_name_the_fault_until_it_is_repaired(shared, fault):
     with use_displays(shared) as displays, fault.inject(displays.deployment):
         displays.expect(fault)
+
+
+def test_all_displays_name_a_feature_level_that_lacks_security_fixes():
+    with Displays(cluster_type=UpgradedCluster) as displays:
+        with OLD_LEVEL.inject(displays.deployment):
+            displays.expect(OLD_LEVEL)
+        displays.expect(HEALTHY)
 
 
 # --- Routine operations -----------------------------------------------------------------------------------------------

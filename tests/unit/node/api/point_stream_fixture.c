@@ -324,10 +324,11 @@ struct lease_renewal core_point_renew(struct core_point *point)
     return f.renewal;
 }
 
-void core_point_record_contact(struct core_point *point, int64_t now_ms, const char *problem)
+void core_point_record_contact(struct core_point *point, int64_t now_ms, const char *problem,
+                               bool reaches_only_one_node)
 {
     expect_eq((void *)point, (void *)&f);
-    (void)now_ms, (void)problem;
+    (void)now_ms, (void)problem, (void)reaches_only_one_node;
 }
 
 void core_points_wake(struct leases *leases)

@@ -87,6 +87,29 @@ Test(peer_frame, faults_expiries_and_a_report_about_points_survive_a_round_trip)
     buf_free(&bytes);
 }
 
+Test(peer_frame, crls_and_webhooks_survive_a_round_trip_and_are_unknown_if_absent)
+{
+    struct peer_hello read, hello = {.version = PEER_PROTOCOL_VERSION, .node = 2};
+    struct buf bytes;
+    buf_init(&bytes, 4096);
+    expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
+    expect(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, NULL)));
+    expect(read.health.crls.n_cas == 0 && !read.health.webhooks.is_known);
+    hello.health.crls = (struct crl_summary){5, CRL_SUMMARY_CAS, {[1] = {UINT64_MAX, 2, 3, 4, 5, true}}};
+    for (uint32_t n = 0; n <= LIMIT_HOOKS; n += LIMIT_HOOKS) {
+        hello.health.webhooks = (struct webhook_set){.is_known = true, .n = n, .name_hashes = {n}};
+        buf_clear(&bytes);
+        expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
+        expect(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, NULL)));
+        const struct crl_summary_ca *ca = &read.health.crls.cas[1];
+        expect(read.health.crls.changed_s == 5 && read.health.crls.n_cas == CRL_SUMMARY_CAS && ca->id == UINT64_MAX);
+        expect(ca->digest == 2 && ca->n_revoked == 3 && ca->number == 4 && ca->issued_s == 5 && ca->is_required);
+        expect(read.health.webhooks.is_known && read.health.webhooks.n == n &&
+               read.health.webhooks.name_hashes[0] == n);
+    }
+    buf_free(&bytes);
+}
+
 Test(peer_frame, a_valid_hello_survives_a_round_trip_and_invalid_ones_are_rejected)
 {
     struct buf bytes;
