@@ -25,8 +25,8 @@ client/lib/membership.c client/lib/program/program.c client/point/cgroup.c clien
 client/point/location.c client/point/machine.c net/resolver.c node/audit/audit_sign.c node/audit/db/audit_db.c
 node/audit/db/audit_origin.c node/shared/memory.c raft/log/disk_posix.c bench/profiles/commands.c net/tls/kept_crls.c
 """
-# PAM defines the syntax of these files, and tests/integrations/pam/ compares the reader with PAM.
-READERS_OF_PAM_FILES = "client/agent/sessions/pam_services.c"
+# PAM, cron and at define the syntax of the files that these read. tests/integrations/pam/ tests them.
+READERS_OF_SYSTEM_FILES = "client/agent/sessions/pam_services.c client/agent/sessions/scheduled_work.c"
 
 
 def is_reader(path):
@@ -35,7 +35,7 @@ def is_reader(path):
 
 
 rows = set(re.findall(r"[\w/]+\.c\b", (ROOT / TABLE).read_text(encoding="utf-8")))
-listed = rows | {*READERS_OF_STATE.split(), *READERS_OF_PAM_FILES.split()}
+listed = rows | {*READERS_OF_STATE.split(), *READERS_OF_SYSTEM_FILES.split()}
 sources = [
     path for top in ("base", "bench", "client", "net", "node", "proto", "raft") for path in ROOT.glob(f"{top}/**/*.c")
 ]
