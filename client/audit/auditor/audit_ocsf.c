@@ -5,6 +5,8 @@
  *   a subject is locked, unlocked,   3001 Account Change: the person's identity is disabled or enabled
  *     or offboarded
  *   a session starts or ends         3003 Authorize Session: the session receives the grant's privileges
+ *   a login starts, is renewed       3003, with the login's groups
+ *     or expires
  *   all other events                 3004 Entity Management: a request, approval, policy, lock, point, review, ...
  *                                         is created, updated or deleted
  *
@@ -23,14 +25,8 @@ enum { ACCOUNT_CHANGE = 3001, AUTHORIZE_SESSION = 3003, ENTITY = 3004, USER_ACCE
 enum { INFORMATIONAL = 1, LOW = 2, MEDIUM = 3 };
 enum { SUCCESS = 1, FAILURE = 2 };
 enum { CREATE = 1, UPDATE = 3, DELETE = 4 }; /* Activity IDs of the OCSF class 3004, Entity Management. */
-enum {
-    ASSIGN_PRIVILEGES = 1,
-    REVOKE_PRIVILEGES = 2,
-    ASSIGN_ROLE = 3,
-    REMOVE_ROLE = 4
-    /* Activity IDs of the OCSF class 3005, User Access Management. Class 3003, Authorize Session, uses the first one
- * too. */
-};
+/* Activity IDs of the OCSF class 3005, User Access Management. Class 3003, Authorize Session, shares the first one. */
+enum { ASSIGN_PRIVILEGES = 1, REVOKE_PRIVILEGES = 2 };
 enum { ENABLE = 2, DISABLE = 5, LOCK = 9 }; /* Activity IDs of the OCSF class 3001, Account Change. */
 enum { OTHER = 99 };
 
@@ -54,7 +50,7 @@ static const struct mapping mappings[] = {
     {"EVENT_DENIED", ENTITY, DELETE, "grant", "id", LOW},
     {"EVENT_CANCELLED", ENTITY, DELETE, "grant", "id", INFORMATIONAL},
     {"EVENT_TIMED_OUT", ENTITY, DELETE, "grant", "id", INFORMATIONAL},
-    {"EVENT_ROLES_CHANGED", USER_ACCESS, ASSIGN_ROLE, "roles", "member", LOW},
+    {"EVENT_ROLES_CHANGED", USER_ACCESS, ASSIGN_PRIVILEGES, "roles", "member", LOW},
     {"EVENT_POINT_REGISTERED", ENTITY, CREATE, "point", "id", INFORMATIONAL},
     {"EVENT_POINT_ACTIVATED", ENTITY, UPDATE, "point", "id", INFORMATIONAL},
     {"EVENT_POINT_FENCED", ENTITY, UPDATE, "point", "id", LOW},
@@ -138,7 +134,7 @@ static struct mapping mapping_of(const json_t *event)
     if (strcmp(mapping.type, "EVENT_UNLOCKED") == 0 && of_subject)
         mapping.class_uid = ACCOUNT_CHANGE, mapping.activity = ENABLE;
     if (strcmp(mapping.type, "EVENT_ROLES_CHANGED") == 0 && audit_member(event, "roles.roles") == NULL)
-        mapping.activity = REMOVE_ROLE;
+        mapping.activity = REVOKE_PRIVILEGES;
     if (has_failed(event))
         mapping.severity = MEDIUM;
     return mapping;
@@ -166,7 +162,8 @@ static json_t *copy_of(const json_t *event, const char *path)
 /* Returns the event's subject. For a session without one it returns the grant's ID, and otherwise "unknown". */
 static const char *subject_of(const json_t *event)
 {
-    static const char *const paths[] = {"grant.subject", "roles.member", "lock.target", "session.grant_id"};
+    static const char *const paths[] = {"grant.subject", "roles.member", "lock.target", "login.subject",
+                                        "session.grant_id"};
     for (size_t i = 0; i < ARRAY_LEN(paths); i++)
         if (*audit_text(event, paths[i]) != '\0')
             return audit_text(event, paths[i]);
@@ -201,6 +198,18 @@ static void put_session(json_t *out, const json_t *event)
     json_object_set_new(out, "dst_endpoint", json_pack("{s:s}", "name", audit_text(event, "session.point")));
 }
 
+/* The OCSF class requires privileges or a group. The groups of a login are its privileges. */
+static void put_login(json_t *out, const json_t *event)
+{
+    json_object_set_new(out, "user", user_object(subject_of(event)));
+    json_object_set_new(out, "session",
+                        json_pack("{s:s, s:s, s:I, s:I}", "uid", audit_text(event, "login.name"), "issuer",
+                                  audit_text(event, "login.issuer"), "created_time",
+                                  (json_int_t)audit_number(event, "login.started_ms"), "expiration_time",
+                                  (json_int_t)audit_number(event, "login.until_ms")));
+    json_object_set_new(out, "privileges", copy_of(event, "login.groups"));
+}
+
 static void put_entity(json_t *out, const json_t *event, const struct mapping *mapping)
 {
     char path[64], uid[64];
@@ -222,7 +231,10 @@ static void put_class(json_t *out, const json_t *event, const struct mapping *ma
         json_object_set_new(out, "user", user_object(subject_of(event)));
         break;
     case AUTHORIZE_SESSION:
-        put_session(out, event);
+        if (audit_member(event, "login") != NULL)
+            put_login(out, event);
+        else
+            put_session(out, event);
         break;
     default:
         put_entity(out, event, mapping);

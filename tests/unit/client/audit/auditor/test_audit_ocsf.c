@@ -61,13 +61,38 @@ Test(ocsf, reports_subject_locks_as_account_changes)
         {"{\"type\":\"EVENT_LOCKED\",\"lock\":{\"kind\":\"LOCK_RESOURCE\",\"target\":\"db/*\",\"name\":\"n\"}}",
          300401},
         {"{\"type\":\"EVENT_OFFBOARDED\",\"roles\":{\"member\":\"user:a\"}}", 300105},
-        {"{\"type\":\"EVENT_ROLES_CHANGED\",\"roles\":{\"member\":\"user:a\"}}", 300504},
+        {"{\"type\":\"EVENT_ROLES_CHANGED\",\"roles\":{\"member\":\"user:a\"}}", 300502},
+        {"{\"type\":\"EVENT_ROLES_CHANGED\",\"roles\":{\"member\":\"user:a\",\"roles\":[\"auditor\"]}}", 300501},
         {"{\"type\":\"OF_TOMORROW\"}", 300499},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct lapse_audit_record record = {.epoch = 7, .revision = 1};
         json_t *event = json_loads(cases[i].event, 0, NULL), *ocsf = audit_ocsf("test", &record, event);
         expect_eq(audit_number(ocsf, "type_uid"), cases[i].type_uid, "%s", cases[i].event);
+        json_decref(event);
+        json_decref(ocsf);
+    }
+}
+
+/* Every type of event has a login and no other object here, because only the class and the user matter. */
+Test(ocsf, every_event_has_an_activity_of_its_class_and_a_login_has_its_user)
+{
+    /* The activities that OCSF 1.5 defines, other than 0 and 99, are 1 to this number. */
+    static const int64_t last_activity[] = {
+        [3001 - 3000] = 12, [3003 - 3000] = 2, [3004 - 3000] = 13, [3005 - 3000] = 2};
+    const struct lapse_audit_record record = {.epoch = 7, .revision = 1};
+    for (uint32_t type = 1; type <= STORE_EVENT_LAST; type++) {
+        json_t *event =
+            json_pack("{s:s+, s:{s:s, s:s, s:[s]}}", "type", "EVENT_", store_event_name((enum store_event_type)type),
+                      "login", "name", "user:a 5f", "subject", "user:a", "groups", "group:dba");
+        json_t *ocsf = audit_ocsf("test", &record, event);
+        const int64_t activity = audit_number(ocsf, "activity_id");
+        expect(activity == 99 || activity <= last_activity[audit_number(ocsf, "class_uid") - 3000], "type %u", type);
+        if (strncmp(audit_text(event, "type"), "EVENT_LOG", 9) == 0) {
+            expect_str_eq(audit_text(ocsf, "user.name"), "user:a");
+            expect_str_eq(audit_text(ocsf, "session.uid"), "user:a 5f");
+            expect_str_eq(json_string_value(json_array_get(audit_member(ocsf, "privileges"), 0)), "group:dba");
+        }
         json_decref(event);
         json_decref(ocsf);
     }
