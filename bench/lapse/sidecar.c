@@ -113,13 +113,17 @@ lapse_result sidecar_wait_revision(struct sidecar *sidecar, uint64_t revision, s
 
 uint32_t sidecar_count_at_node(struct system *system, uint32_t node)
 {
-    const struct lapse_list_points_args args = {0};
+    char token[1024] = "";
+    const struct lapse_list_points_args args = {.page_token = token};
     struct lapse_point_list list;
     uint32_t n = 0;
-    if (!lapse_is_ok(lapse_list_points(cluster_of(system)->admin, &args, CLUSTER_CALL_MS, &list, NULL)))
-        return 0;
-    for (size_t i = 0; i < list.n_points; i++)
-        n += list.points[i].node_id == node;
-    lapse_point_list_free(&list);
+    do {
+        if (!lapse_is_ok(lapse_list_points(cluster_of(system)->admin, &args, CLUSTER_CALL_MS, &list, NULL)))
+            return 0;
+        for (size_t i = 0; i < list.n_points; i++)
+            n += list.points[i].node_id == node;
+        (void)snprintf(token, sizeof token, "%s", list.next_page_token);
+        lapse_point_list_free(&list);
+    } while (*token != '\0');
     return n;
 }

@@ -122,6 +122,22 @@ static lapse_result reject_open_session(void *grant_id, const void *item, int64_
                       session->grant_id);
 }
 
+struct grant_exposures {
+    struct output_table *table;
+    int code; /* The exit code for the exposures so far. */
+};
+
+static lapse_result add_grant_exposure(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct grant_exposures *found = arg;
+    const struct lapse_exposure *exposure = item;
+    const bool has_failed = exposure_outcome((enum exposure_kind)exposure->kind) == OUTCOME_FAILED;
+    (void)error;
+    add_exposure(found->table, exposure, now_ms);
+    found->code = has_failed || found->code == CLI_FAILED ? CLI_FAILED : CLI_NOT_ENDED;
+    return lapse_ok();
+}
+
 int exposures_report_grant(struct cli *cli, const char *grant_id)
 {
     static const enum lapse_grant_state ended[] = {LAPSE_STATE_EXPIRED, LAPSE_STATE_REVOKED, LAPSE_STATE_COMPLETED,
@@ -129,22 +145,21 @@ int exposures_report_grant(struct cli *cli, const char *grant_id)
     const struct lapse_list_sessions_args sessions = {.filter = {.states = ended, .n_states = ARRAY_LEN(ended)},
                                                       .page_size = LIMIT_PAGE,
                                                       .page_token = cli->page_token};
-    const struct lapse_list_exposures_args args = {.selector.grant_id = grant_id, .include_check_only = true};
-    struct lapse_exposure_list list;
+    const struct lapse_list_exposures_args args = {
+        .selector.grant_id = grant_id, .include_check_only = true, .page_token = cli->page_token};
     struct lapse_error session_error, error;
     /* Read the sessions first, because an exposure replaces the sessions of a lost point. */
     const bool has_no_session =
         lapse_is_ok(cli_list_each(cli, &cli_sessions, &sessions, reject_open_session, &grant_id, &session_error));
-    if (!lapse_is_ok(lapse_list_exposures(cli->client, &args, cli->timeout_ms, &list, &error)))
-        return cli_fail(&error);
-    int code = list.n_exposures > 0 ? CLI_NOT_ENDED : has_no_session ? CLI_OK : cli_fail(&session_error);
-    for (size_t i = 0; i < list.n_exposures; i++)
-        if (exposure_outcome((enum exposure_kind)list.exposures[i].kind) == OUTCOME_FAILED)
-            code = CLI_FAILED;
-    if (list.n_exposures > 0) {
+    struct grant_exposures found = {.table = output_table_new(ARRAY_LEN(titles), titles), .code = CLI_OK};
+    if (!lapse_is_ok(cli_list_each(cli, &cli_exposures, &args, add_grant_exposure, &found, &error))) {
+        found.code = cli_fail(&error);
+    } else if (found.code != CLI_OK) {
         output_escaped(stderr, "lapse: existing sessions of grant %s may be open:\n", grant_id);
-        exposures_print(stderr, list.exposures, list.n_exposures, list.time_ms);
+        output_table_print(found.table, stderr, exposures_table.none);
+    } else if (!has_no_session) {
+        found.code = cli_fail(&session_error);
     }
-    lapse_exposure_list_free(&list);
-    return code;
+    output_table_free(found.table);
+    return found.code;
 }

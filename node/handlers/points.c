@@ -8,14 +8,23 @@
 #include "node/health/node_health.h"
 #include "node/leases/lease_node.h"
 #include "node/points/leases.h"
+#include "proto/lapse/v1/enforcement.pb.h"
 #include "proto/model.h"
 #include "store/exposures.h"
 
 /* --- Registered points -------------------------------------------------------------------------------------------- */
 
-/* A page token identifies the last point of the previous page: its registration revision in hexadecimal, then its
- * id. */
-#define TOKEN_SIZE (16 + LIMIT_POINT_ID + 1)
+/* A page token identifies the last point of the previous page by a hexadecimal number and a string. For a registered
+ * point, these are the revision of its registration and its id. For an absent point, they are ABSENT_POINT and the
+ * cursor of its exposure. */
+#define ABSENT_POINT UINT64_MAX
+#define TOKEN_SIZE sizeof((lapse_v1_ListPointsRequest *)0)->page_token
+
+struct point_page {
+    struct list_page page;
+    char token[TOKEN_SIZE]; /* The token of the last point that was added. */
+    bool is_full, has_more;
+};
 
 static void add_certificate(struct leases *leases, struct point *point)
 {
@@ -40,36 +49,42 @@ static void add_status(const struct point_states_input *input, const struct poin
     point->can_serve = status->state == POINT_CONNECTED && !point->fenced && point->problem.len == 0;
 }
 
-/* Adds a page. Sets `token` to the token of the next page, or to "" if there is none. */
-static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
+/* Returns false, and adds nothing, if the page is full. `position` and `name` form the point's token. */
+static bool add_point(struct point_page *list, const struct point *point, uint64_t position, struct slice name)
 {
+    list->has_more = list->is_full;
+    if (list->is_full)
+        return false;
+    list->page.result =
+        PROTO_ENCODE_ITEM(&list->page.call->response, point, API_FIELD_LIST_POINTS_RESPONSE_POINTS, point);
+    list->is_full = !list_page_count_item(&list->page);
+    const int len = snprintf(list->token, TOKEN_SIZE, "%016" PRIx64 "%.*s", position, (int)name.len, name.data);
+    CHECK(len > 0 && (size_t)len < TOKEN_SIZE);
+    return true;
+}
+
+static void add_registered_points(struct point_page *list)
+{
+    const struct core_call *call = list->page.call;
     const struct store *store = core_call_store(call);
     const struct core_points *query = &call->state.points;
-    uint32_t i = query->after.len == 0 ? 0 : store_point_upper_bound(store, query->after, query->after_revision);
-    uint32_t end = store_points(store) - i > query->page_size ? i + query->page_size : store_points(store);
-    lapse_result result = lapse_ok();
     struct point point;
     struct point_states_input input;
     const struct point_states *states = node_health_describe_points(call->handlers->parts.health, &input);
-    for (; i < end && lapse_is_ok(result) && call->response.len < LIMIT_PAGE_BYTES; i++) {
-        CHECK(store_point_at(store, i, &point));
+    for (uint32_t i = query->after.len == 0 ? 0 : store_point_upper_bound(store, query->after, query->after_revision);
+         store_point_at(store, i, &point); i++) {
         const struct point_status status = point_states_get(states, &input, &point);
         add_status(&input, &status, &point);
         add_certificate(call->handlers->parts.leases, &point);
-        result = PROTO_ENCODE_ITEM(&call->response, point, API_FIELD_LIST_POINTS_RESPONSE_POINTS, &point);
+        if (!add_point(list, &point, point.revision, point.id))
+            return;
     }
-    token[0] = '\0';
-    if (i > 0 && i < store_points(store))
-        (void)snprintf(token, TOKEN_SIZE, "%016" PRIx64 "%.*s", point.revision, (int)point.id.len,
-                       (const char *)point.id.data);
-    return result;
 }
 
 static bool add_absent_point(void *arg, const struct exposure *exposure, struct slice cursor)
 {
-    (void)cursor;
-    struct list_page *page = arg;
-    const struct store *store = core_call_store(page->call);
+    struct point_page *list = arg;
+    const struct store *store = core_call_store(list->page.call);
     struct point point;
     if (exposure->kind != EXPOSURE_ABSENT ||
         (store_point_at(store, store_point_upper_bound(store, exposure->point, 0), &point) &&
@@ -81,25 +96,24 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
                            .scope = exposure->scope,
                            .termination = TERMINATION_WHILE_RUNNING,
                            .absent_since_ms = exposure->since_ms};
-    page->result = PROTO_ENCODE_ITEM(&page->call->response, point, API_FIELD_LIST_POINTS_RESPONSE_POINTS, &point);
-    return list_page_count_item(page);
+    return add_point(list, &point, ABSENT_POINT, cursor);
 }
 
 void handle_points(struct core_call *call)
 {
-    char token[TOKEN_SIZE] = "";
-    lapse_result result = PROTO_ENCODE(&call->response, list_points_response, PROTO_POINT(*call));
-    if (lapse_is_ok(result))
-        result = add_points(call, token);
-    if (lapse_is_ok(result) && token[0] == '\0') {
-        struct list_page page = {.call = call, .size = call->state.points.page_size};
-        store_exposure_list(core_call_store(call), &(struct exposure_selector){0}, (struct slice){0}, add_absent_point,
-                            &page);
-        result = page.result;
-    }
-    if (lapse_is_ok(result))
-        result = PROTO_ENCODE(&call->response, list_points_response, .next_page_token = slice_str(token));
-    core_call_finish(call, result);
+    const struct core_points *query = &call->state.points;
+    const bool is_after_absent = query->after_revision == ABSENT_POINT;
+    struct point_page list = {.page = {.call = call, .size = query->page_size}};
+    list.page.result = PROTO_ENCODE(&call->response, list_points_response, PROTO_POINT(*call));
+    if (lapse_is_ok(list.page.result) && !is_after_absent)
+        add_registered_points(&list);
+    if (lapse_is_ok(list.page.result) && !list.has_more)
+        store_exposure_list(core_call_store(call), &(struct exposure_selector){0},
+                            is_after_absent ? query->after : (struct slice){0}, add_absent_point, &list);
+    if (lapse_is_ok(list.page.result))
+        list.page.result = PROTO_ENCODE(&call->response, list_points_response,
+                                        .next_page_token = slice_str(list.has_more ? list.token : ""));
+    core_call_finish(call, list.page.result);
 }
 
 /* --- Addresses ---------------------------------------------------------------------------------------------------- */

@@ -221,28 +221,22 @@ static void add_rule(struct output_table *table, const struct lapse_policy *poli
     output_table_cell(table, "%s/%s", policy->name, rule->name);
 }
 
+static void add_own_rules(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_policy *policy = item;
+    (void)now_ms;
+    for (size_t i = 0; i < policy->n_rules; i++)
+        add_rule(table, policy, &policy->rules[i]);
+}
+
 static int list_mine(struct cli *cli)
 {
     static const char *const titles[] = {"RESOURCES", "ACTIONS", "MAX DURATION", "APPROVED BY", "POLICY/RULE"};
-    const struct lapse_list_objects_args args = {.page_size = LIMIT_POLICIES, .mine = true};
-    struct lapse_policy_list list;
-    struct lapse_error error;
-    if (!lapse_is_ok(lapse_list_policies(cli->client, &args, cli->timeout_ms, &list, &error)))
-        return cli_fail(&error);
-    struct output_table *table = output_table_new(5, titles);
-    for (size_t i = 0; i < list.n_policies; i++) {
-        if (cli_output(cli) == CLI_JSON)
-            output_json_message(cli->out, &schema_policy, &list.policies[i]);
-        for (size_t k = 0; k < list.policies[i].n_rules && cli_output(cli) != CLI_JSON; k++)
-            add_rule(table, &list.policies[i], &list.policies[i].rules[k]);
-    }
-    if (cli_output(cli) != CLI_JSON)
-        output_table_print(table, cli->out,
-                           "No rule lets you request anything. If the cluster has no policy at all, you may request "
-                           "any access, and one approver decides.");
-    output_table_free(table);
-    lapse_policy_list_free(&list);
-    return CLI_OK;
+    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token, .mine = true};
+    return cli_list_print(cli, &cli_policies, &args,
+                          &(struct cli_table){5, titles, add_own_rules,
+                                              "No rule lets you request anything. If the cluster has no policy at all, "
+                                              "you may request any access, and one approver decides."});
 }
 
 static int cmd_policy_list(struct cli *cli)

@@ -201,6 +201,7 @@ static json_t *find_last_change(struct history *history, const struct denial *de
                                                   LAPSE_EVENT_EXPIRED,   LAPSE_EVENT_REVOKED,  LAPSE_EVENT_COMPLETED,
                                                   LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,   LAPSE_EVENT_CANCELLED,
                                                   LAPSE_EVENT_TIMED_OUT};
+    char token[sizeof history->cli->page_token] = "";
     const struct lapse_audit_query_args args = {.filter = {.subject = denial->subject,
                                                            .resource = denial->resource,
                                                            .covering = true,
@@ -208,28 +209,35 @@ static json_t *find_last_change(struct history *history, const struct denial *de
                                                            .n_types = ARRAY_LEN(types),
                                                            .to_ms = denial->time_ms + RECORD_DELAY_MS},
                                                 .page_size = EVENTS_MAX,
+                                                .page_token = token,
                                                 .descending = true};
     struct lapse_audit_page page;
     struct lapse_error error;
     json_t *event = NULL;
     if (history->is_unavailable)
         return NULL;
-    if (!lapse_is_ok(lapse_audit_query(history->cli->client, &args, history->cli->timeout_ms, &page, &error))) {
-        if (error.code == LAPSE_INVALID_ARGUMENT) /* No grant can have an invalid subject or resource. */
+    size_t n_searched = 0;
+    do {
+        if (!lapse_is_ok(lapse_audit_query(history->cli->client, &args, history->cli->timeout_ms, &page, &error))) {
+            if (error.code == LAPSE_INVALID_ARGUMENT) /* No grant can have an invalid subject or resource. */
+                return NULL;
+            history->is_unavailable = true;
+            output_escaped(stderr,
+                           "lapse: cannot read the audit log, so earlier grants are missing from this output: %s\n",
+                           error.message);
             return NULL;
-        history->is_unavailable = true;
-        output_escaped(stderr, "lapse: cannot read the audit log, so earlier grants are missing from this output: %s\n",
-                       error.message);
-        return NULL;
-    }
-    for (size_t i = 0; i < page.n_records && event == NULL; i++) {
-        event = audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, &error);
-        if (!covers_denial(event, denial) || !precedes_denial(event, denial)) {
-            json_decref(event);
-            event = NULL;
         }
-    }
-    lapse_audit_page_free(&page);
+        for (size_t i = 0; i < page.n_records && event == NULL; i++) {
+            event = audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, &error);
+            if (!covers_denial(event, denial) || !precedes_denial(event, denial)) {
+                json_decref(event);
+                event = NULL;
+            }
+        }
+        n_searched += page.n_records;
+        (void)snprintf(token, sizeof token, "%s", page.next_page_token);
+        lapse_audit_page_free(&page);
+    } while (event == NULL && n_searched < EVENTS_MAX && *token != '\0');
     return event;
 }
 
@@ -443,7 +451,7 @@ const struct cli_command command_why = {
         "RESOURCE and ACTION, it shows all refusals of the subject.\n\n"
         "Each node stores its own refusals, by default for 30 days, so --endpoints should list all nodes. A "
         "message on standard error names the nodes that were not queried. The exit code is 6 if no refusal is "
-        "recorded.",
+        "recorded. That does not prove that there was none, because a crash loses the refusals of the last 10 s.",
     .flags = why_flags,
     .examples = why_examples,
     .run = cmd_why,

@@ -180,7 +180,11 @@ function Figures({ status, points }) {
 
 /** Shows the latency of the latest revocations of the last hour, from their BARRIER_COMPLETED records. */
 function Latency() {
-  const { response } = useQuery('Audit/Query', RECENT_BARRIERS, { eachMs: LATENCY_EACH_MS });
+  const { response } = useQuery('Audit/Query', RECENT_BARRIERS, {
+    list: 'records',
+    most: RECENT_BARRIERS.page_size,
+    eachMs: LATENCY_EACH_MS,
+  });
   const isRecent = ({ barrier }) => barrier.done_ms > now() - HOUR;
   const confirmed = (response?.records ?? []).map(record => record.readable).filter(isRecent);
   const took = confirmed.map(({ barrier }) => barrier.done_ms - barrier.time_ms).sort((a, b) => a - b);

@@ -93,28 +93,30 @@ export function useGrants(filter, wanted) {
   return view;
 }
 
-const MOST = 10_000; // Maximum number of list entries that a page reads.
-
-/** Merges all pages of a list into one response, in the field `list`. `next_page_token` remains set if MOST entries were not enough. */
-async function readList(method, message, list, options) {
+/**
+ * Merges the pages of a list into one response, in the field `list`. A page can be short or empty although more follow, so a caller
+ * that needs only the first entries sets `most`. `next_page_token` then remains set if there may be more entries.
+ */
+async function readList(method, message, list, most, options) {
   const entries = [];
   for await (const page of pages(method, message, options)) {
     entries.push(...(page[list] ?? []));
-    if (!page.next_page_token || entries.length >= MOST) return { ...page, [list]: entries };
+    if (!page.next_page_token || entries.length >= most) return { ...page, [list]: entries };
   }
 }
 
 /**
  * Returns {response, error} for a call. The call is repeated every `eachMs` while the tab is visible, and after the events in `after`
- * ("EVENT_LOCKED", ...). Nothing is sent if `method` is null. For a paged method, `list` names the field with the entries.
+ * ("EVENT_LOCKED", ...). Nothing is sent if `method` is null. For a paged method, `list` names the field with the entries, and
+ * `most` is the number of entries after which no further page is read.
  */
-export function useQuery(method, message = {}, { list = null, eachMs = 0, after = [] } = {}) {
+export function useQuery(method, message = {}, { list = null, most = Infinity, eachMs = 0, after = [] } = {}) {
   const [view, setView] = useState({});
   useEffect(() => {
     setView({});
     if (!method) return undefined;
     const abort = new AbortController();
-    const send = options => (list ? readList(method, message, list, options) : call(method, message, options));
+    const send = options => (list ? readList(method, message, list, most, options) : call(method, message, options));
     const load = () =>
       send({ signal: abort.signal }).then(
         response => setView({ response }),

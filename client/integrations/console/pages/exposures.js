@@ -76,7 +76,6 @@ export function Exposures() {
     }
     <${ExposureList} exposures=${exposures.filter(exposure => !isCheckOnly(exposure))} />
     <${CheckOnlyPoints} exposures=${exposures.filter(isCheckOnly)} />
-    ${response?.next_page_token && html`<p class="soft">This list is incomplete. <code>lapse exposures</code> prints all exposures.</p>`}
     ${response && html`<${Resolutions} />`}`;
 }
 
@@ -175,7 +174,11 @@ function Attestation({ id }) {
 }
 
 function Resolutions() {
-  const { response, error } = useQuery('Audit/Query', LATEST_RESOLUTIONS, REFRESH);
+  const { response, error } = useQuery('Audit/Query', LATEST_RESOLUTIONS, {
+    list: 'records',
+    most: LATEST_RESOLUTIONS.page_size,
+    ...REFRESH,
+  });
   const events = (response?.records ?? []).map(record => record.readable);
   return (
     (error || events.length > 0) &&

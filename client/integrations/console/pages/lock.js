@@ -92,7 +92,6 @@ function Locks() {
         <ul class="rows">${slots.map(({ id, item, isGone }) => html`<${LockRow} key=${id} lock=${item} isOver=${isGone} />`)}</ul>${more}`
       }
       ${locks.length === 0 && html`<p class="soft">None.</p>`}
-      ${!!response.next_page_token && html`<p class="soft">This list is incomplete. <code>lapse locks</code> lists all locks.</p>`}
     </section>`;
 }
 

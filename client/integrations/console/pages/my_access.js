@@ -65,11 +65,15 @@ export function MyAccess() {
 
 /** Returns the ended grants, newest first. The cluster lists them for an hour; older ones come from the user's own audit records. */
 function useEnded(grants) {
-  const { response } = useQuery('Audit/Query', {
-    filter: { subject: info.get().name, types: ENDS },
-    descending: true,
-    page_size: RECENT,
-  });
+  const { response } = useQuery(
+    'Audit/Query',
+    {
+      filter: { subject: info.get().name, types: ENDS },
+      descending: true,
+      page_size: RECENT,
+    },
+    { list: 'records', most: RECENT },
+  );
   const listed = grants.filter(grant => !isLive(grant) && grant.state !== 'PENDING');
   const recorded = (response?.records ?? []).map(record => record.readable.grant);
   const isListed = new Set(listed.map(grant => grant.id));

@@ -8,14 +8,15 @@ import { count, list, person, plain, shown } from './text.js';
 import { moment } from './time.js';
 
 const TYPED_MS = 250,
-  SHOWN = 6;
+  SHOWN = 6,
+  MOST = 1000; // A preview stops counting at this number of grants or connections.
 
 /** Lists the connections that will be terminated. `point` is set for a lock on an enforcement point, which may be configured to keep them. */
-export function Sessions({ sessions, point }) {
+export function Sessions({ sessions, point, more }) {
   if (sessions.length === 0) return html`<p class="soft">No open connection will be terminated.</p>`;
   return html`
     <div class="ends">
-      <h2>${count(sessions.length, 'open connection')} ${point ? 'at this enforcement point' : 'will be terminated'}</h2>
+      <h2>${count(sessions.length, 'open connection')}${more && ' and more'} ${point ? 'at this enforcement point' : 'will be terminated'}</h2>
       ${point && html`<p class="soft">The point terminates its connections when its lease expires, unless it is configured to keep them.</p>`}
       <${SessionList} sessions=${sessions} />
     </div>`;
@@ -66,14 +67,17 @@ export function useTarget(kind, typed) {
 export function Preview({ target, filter, point, children }) {
   const { found } = target,
     isKnown = found?.known;
-  const { response: grants } = useQuery(isKnown && filter && 'Grants/List', {
-    filter: { ...filter, states: ['APPROVED', 'ACTIVE'] },
-    page_size: 1000,
-  });
+  const { response: grants } = useQuery(
+    isKnown && filter && 'Grants/List',
+    {
+      filter: { ...filter, states: ['APPROVED', 'ACTIVE'] },
+    },
+    { list: 'grants', most: MOST },
+  );
   const { response: sessions } = useQuery(
     isKnown && 'Enforcement/ListSessions',
     { filter, point },
-    { list: 'sessions' },
+    { list: 'sessions', most: MOST },
   );
   if (found && !found.known) return html`<${Unknown} ...${target} />`;
   if (!isKnown || (filter && !grants) || !sessions) return null;
@@ -81,14 +85,18 @@ export function Preview({ target, filter, point, children }) {
     <div class="preview" role="status">
       ${filter && html`<${AffectedGrants} ...${grants} />`}
       ${filter?.subject && html`<${AgentGrants} name=${filter.subject} />`}
-      <${Sessions} sessions=${sessions.sessions} point=${point} />
+      <${Sessions} sessions=${sessions.sessions} point=${point} more=${sessions.next_page_token} />
       ${children}
     </div>`;
 }
 
 /** Shows the number of grants that a lock on this user revokes permanently. */
 function AgentGrants({ name }) {
-  const { response } = useQuery('Grants/List', { filter: { responsible: name, states: ['APPROVED', 'ACTIVE'] } });
+  const { response } = useQuery(
+    'Grants/List',
+    { filter: { responsible: name, states: ['APPROVED', 'ACTIVE'] } },
+    { list: 'grants', most: MOST },
+  );
   const n = response?.grants?.length ?? 0;
   return (
     n > 0 &&

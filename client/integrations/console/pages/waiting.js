@@ -35,7 +35,7 @@ const OUTCOMES = { ...STATES, PENDING: 'Needs more approvals', APPROVED: 'Approv
 
 /** Returns the groups of the user's login, such as "group:dba", which approval steps may name. Returns undefined while loading. */
 function useGroups(me) {
-  const { response, error } = useQuery(me.logged_in ? 'Logins/List' : null, { mine: true });
+  const { response, error } = useQuery(me.logged_in ? 'Logins/List' : null, { mine: true }, { list: 'logins' });
   if (me.logged_in && !response && !error) return undefined;
   return (response?.logins ?? []).flatMap(login => login.groups ?? []);
 }
