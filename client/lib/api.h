@@ -54,6 +54,8 @@ lapse_result lapse_token_hash(const char *token, uint8_t sha256[32], struct laps
 struct lapse_audit_callbacks {
     void (*on_record)(void *arg, const struct lapse_audit_record *record);
     void (*on_head)(void *arg, const struct lapse_signed_head *head); /* Receives each signed head; may be NULL. */
+    /* Receives each TailResponse.lost_point, again after a change of node; may be NULL. */
+    void (*on_lost_point)(void *arg, const struct lapse_point *point);
 };
 
 /* Streams audit records in revision order, each once, with the signed heads between them. After a change of node, the

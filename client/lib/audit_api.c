@@ -31,6 +31,8 @@ static void on_message(void *arg, const void *message)
         reading->head_seen = tail->head.revision;
         reading->callbacks->on_head(reading->arg, &tail->head);
     }
+    if (tail->has_lost_point && reading->callbacks->on_lost_point != NULL)
+        reading->callbacks->on_lost_point(reading->arg, &tail->lost_point);
 }
 
 static lapse_result read_audit_stream(struct lapse_client *client, const struct call_method *method, const void *args,

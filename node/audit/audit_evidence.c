@@ -4,6 +4,7 @@
  * - If a bulk revocation ended it: the start and completion of that revocation, and its barrier.
  * - If the end of its parent ended it: the parent's end and barrier, and so on upwards.
  * - The activation of the grant that extends it.
+ * - For a caller that may not read their records: summaries of the enforcement points that may have lost its reports.
  * - If it started a task: the task's records, which have its id, and all of the above for the task's other grants.
  *
  * These records are in the segments from the grant's request until TIMELINE_MS later, of which a search opens only
@@ -318,6 +319,128 @@ static lapse_result note_end(struct finding *finding, const uint8_t grant[16], b
     return result;
 }
 
+/* --- Lost enforcement points -------------------------------------------------------------------------------------- */
+
+/* A point's registration ends one lease after its crash, or later if the cluster is down. The search stops this long
+ * after the end of the grants. */
+#define LOST_POINTS_MS (INT64_C(24) * 3600 * 1000)
+
+/* The field TailResponse.lost_point, for which nanopb generates no constant. */
+enum { TAIL_LOST_POINT = 3 };
+
+struct active_period {
+    char resource[LIMIT_RESOURCE + 1];
+    int64_t activated_ms, ended_ms;
+};
+
+struct lost_points {
+    struct active_period *periods; /* One for each grant of the evidence. */
+    struct fence {
+        struct random_id instance;
+        int64_t time_ms;
+    } *fences; /* The POINT_FENCED records since the grant's request, of instances without a last report. */
+    uint32_t n_fences, fences_capacity, n_sent;
+};
+
+static lapse_result take_fence(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
+{
+    struct lost_points *lost = arg;
+    struct audit_point_end event;
+    (void)enough;
+    audit_point_end_read(sqlite_column_slice(row, 1), &event);
+    if (event.reports.is_complete || event.instance.len != sizeof(struct random_id))
+        return lapse_ok();
+    if (lost->n_fences == LIMIT_AUDIT_EVIDENCE)
+        return fail_too_many(finding->job, "records of replaced enforcement points");
+    ARRAY_GROW(lost->fences, lost->n_fences, lost->fences_capacity);
+    lost->fences[lost->n_fences].time_ms = event.reports.ended_ms;
+    memcpy(&lost->fences[lost->n_fences++].instance, event.instance.data, event.instance.len);
+    return lapse_ok();
+}
+
+static lapse_result take_period(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
+{
+    struct active_period *period = arg;
+    struct audit_end grant;
+    (void)finding;
+    audit_end_read(sqlite_column_slice(row, 1), &grant);
+    if (slice_to_cstr(grant.resource, period->resource, sizeof period->resource))
+        period->activated_ms = grant.activated_ms;
+    period->ended_ms = grant.ended_ms;
+    *enough = grant.ended_ms != 0;
+    return lapse_ok();
+}
+
+static lapse_result put_lost_point(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
+{
+    struct lost_points *lost = arg;
+    struct wire_writer writer = wire_writer(&finding->job->response);
+    struct audit_point_end end;
+    audit_point_end_read(sqlite_column_slice(row, 1), &end);
+    for (uint32_t i = lost->n_fences;
+         i-- > 0 && end.reports.fenced_ms == USE_FENCED_EARLIER && !end.reports.is_complete;)
+        if (slice_equal(end.instance, slice_of(&lost->fences[i].instance, sizeof lost->fences[i].instance)))
+            end.reports.fenced_ms = lost->fences[i].time_ms;
+    for (uint32_t i = 0; i < finding->job->evidence->n_grants && !*enough; i++) {
+        const struct active_period *period = &lost->periods[i];
+        if (period->activated_ms == 0 ||
+            use_find_gap(&end.reports, period->activated_ms, period->ended_ms) == USE_GAP_NONE ||
+            !audit_point_end_guards(&end, slice_str(period->resource)))
+            continue;
+        const size_t item = wire_begin(&writer, 1), point = wire_begin(&writer, TAIL_LOST_POINT);
+        audit_point_end_write_summary(&writer, &end, slice_str(period->resource));
+        wire_end(&writer, point);
+        wire_end(&writer, item);
+        *enough = ++lost->n_sent == LIMIT_AUDIT_LOST_POINTS;
+    }
+    return writer.failed ? fail_too_many(finding->job, "records") : lapse_ok();
+}
+
+static lapse_result put_lost_points(struct finding *finding)
+{
+    const struct audit_evidence *evidence = finding->job->evidence;
+    struct lost_points lost = {.periods = mem_calloc(evidence->n_grants, sizeof *lost.periods)};
+    int64_t ended_ms = 0;
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < evidence->n_grants && lapse_is_ok(result); i++) {
+        const struct search states = {
+            .sql = "SELECT revision, event FROM records WHERE revision IN (SELECT revision FROM %s WHERE grant_id = ?1"
+                   " AND (type = 3 OR type BETWEEN 5 AND 11)) ORDER BY revision",
+            .grant = evidence->grants[i].bytes,
+            .reads_event = true,
+            .each = take_period,
+            .arg = &lost.periods[i]};
+        result = search_all(finding, finding->first, &states);
+        if (lost.periods[i].activated_ms != 0)
+            ended_ms = max_i64(ended_ms, lost.periods[i].ended_ms == 0 ? INT64_MAX : lost.periods[i].ended_ms);
+    }
+    uint64_t last = finding->last;
+    if (lapse_is_ok(result) && ended_ms != 0 && ended_ms != INT64_MAX)
+        result = audit_find_last_before(finding->db, ended_ms + LOST_POINTS_MS, finding->tracker, &last,
+                                        &finding->job->error);
+    _Static_assert(STORE_EVENT_ACTIVATED == 3 && STORE_EVENT_POINT_FENCED == 15 && STORE_EVENT_POINT_ENDED == 16,
+                   "the queries hard-code these types");
+    const struct search ends = {
+        .sql = "SELECT revision, event FROM records WHERE type = 16 AND revision > ?1 AND revision < ?2",
+        .link = evidence->requested,
+        .type = STORE_EVENT_POINT_ENDED,
+        .before = last + 1,
+        .reads_event = true,
+        .each = put_lost_point,
+        .arg = &lost};
+    struct search fences = ends;
+    fences.sql = "SELECT revision, event FROM records WHERE type = 15 AND revision > ?1 AND revision < ?2";
+    fences.type = STORE_EVENT_POINT_FENCED;
+    fences.each = take_fence;
+    if (lapse_is_ok(result) && ended_ms != 0)
+        result = search_all(finding, evidence->requested, &fences);
+    if (lapse_is_ok(result) && ended_ms != 0)
+        result = search_all(finding, evidence->requested, &ends);
+    free(lost.fences);
+    free(lost.periods);
+    return result;
+}
+
 /* --- Complete evidence -------------------------------------------------------------------------------------------- */
 
 static void sort_once(struct revisions *revisions)
@@ -455,6 +578,8 @@ static lapse_result find_all(struct finding *finding)
         result = note_ends(finding, finding->job->filter.grant);
     if (lapse_is_ok(result))
         result = note_task(finding);
+    if (lapse_is_ok(result) && finding->job->viewer.len > 0)
+        result = put_lost_points(finding);
     return result;
 }
 

@@ -20,6 +20,9 @@
 /* Maximum number of grants in the evidence of one task, and separately of the records of their barriers. The number of
  * a grant's own records, such as its sessions, is not limited. */
 #define LIMIT_AUDIT_EVIDENCE 100000u
+/* Maximum number of lost enforcement points that the evidence names for a caller that may not read their records. One
+ * suffices to show that the evidence is incomplete. */
+#define LIMIT_AUDIT_LOST_POINTS 100u
 /* Maximum time for which one client's query may occupy the thread that reads the audit database. */
 #define LIMIT_AUDIT_STATEMENT_MS 2000u
 /* Maximum number of public audit signing keys of nodes, including nodes that have left. */

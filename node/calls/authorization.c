@@ -1,4 +1,5 @@
 /* Decides whether a caller may write, or may begin an operation. The store checks each command's caller again. */
+#include "base/clock.h"
 #include "node/calls/call_path_internal.h"
 #include "store/command_table.h"
 
@@ -55,4 +56,11 @@ void core_call_run_now(struct core_call *call)
         core_call_respond(call);
     else
         op->begin(call);
+}
+
+void core_call_run_again(struct core_call *call)
+{
+    call->time_ms = core_call_current_time(call);
+    call->time_set_us = clock_boot_us();
+    core_call_run_now(call);
 }

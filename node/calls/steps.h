@@ -15,6 +15,8 @@ static inline const struct store *core_call_store(const struct core_call *call)
 uint32_t core_call_roles(const struct core_call *call);
 /* Authorizes the caller and runs the operation's `begin`, with `call->time_ms` as the current cluster time. */
 void core_call_run_now(struct core_call *call);
+/* Like core_call_run_now, for a call that has waited. It advances `call->time_ms` first. */
+void core_call_run_again(struct core_call *call);
 
 /* core_call_respond is the only function that returns a call to its edge. core_call_refuse and core_call_finish fill in
  * the response and then call it. `encoded` is the encoder's result. Do not access the call afterwards, because another

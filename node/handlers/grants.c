@@ -73,7 +73,10 @@ void handle_check(struct core_call *call)
     bool found = false;
     enum grant_verdict verdict = store_check(core_call_store(call), query, call->time_ms, &grant, &found);
     bool allowed = verdict == GRANT_ALLOWS;
-    if (allowed && !uses_count(call->handlers->parts.uses, call, &grant)) {
+    const enum use_admission use = allowed ? uses_count(call->handlers->parts.uses, call, &grant) : USE_ALLOWED;
+    if (use == USE_SUSPENDED)
+        return;
+    if (use == USE_REFUSED) {
         core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: use another node");
         return;
     }

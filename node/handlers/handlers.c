@@ -7,6 +7,7 @@
 #include "node/handlers/barrier_wait.h"
 #include "node/handlers/change_wait.h"
 #include "node/handlers/handlers_internal.h"
+#include "node/handlers/uses.h"
 
 struct handlers *handlers_new(const struct core_context *context, const struct handler_parts *parts)
 {
@@ -44,11 +45,12 @@ void handlers_flush(struct handlers *handlers)
     barrier_waits_flush(handlers->barrier_waits);
     change_waits_flush(handlers);
     session_waits_flush(handlers);
+    uses_flush(handlers->parts.uses);
 }
 
 int64_t handlers_next_due_us(const struct handlers *handlers)
 {
-    return min_i64(barrier_waits_next_due_us(handlers->barrier_waits),
+    return min_i64(min_i64(barrier_waits_next_due_us(handlers->barrier_waits), uses_next_due_us(handlers->parts.uses)),
                    min_i64(handlers->endings.due_us, handlers->changes.due_us));
 }
 

@@ -20,14 +20,17 @@ struct item {
     struct grant_id grant;
     uint64_t count; /* Number of uses that have not been reported. */
     int64_t first_ms, last_ms;
-    int64_t due_ms; /* When the grant's next report is due. Ignored in queue 0, whose items are due immediately. */
+    int64_t due_ms;      /* When the grant's next report is due. Ignored in queue 0, whose items are due immediately. */
+    uint64_t first_take; /* The result of use_ledger_first_take. */
     uint8_t queue;
     bool finished;
+    bool is_started; /* A report has had USE_COUNTING_STARTED. */
 };
 
 struct use_ledger {
     struct item *by_grant;
-    uint32_t waiting;
+    uint64_t n_takes;
+    bool has_marks;
     TAILQ_HEAD(, item) queues[QUEUES];
 };
 
@@ -76,20 +79,25 @@ bool use_ledger_add(struct use_ledger *ledger, struct grant_id grant, uint64_t c
     if (item == NULL) {
         item = mem_calloc(1, sizeof *item);
         item->grant = grant;
+        item->first_take = UINT64_MAX;
         HASH_ADD(hh, ledger->by_grant, grant, sizeof grant, item);
         TAILQ_INSERT_TAIL(&ledger->queues[0], item, in_queue);
     }
-    ledger->waiting += item->count == 0;
     item->first_ms = item->count == 0 ? first_ms : min_i64(item->first_ms, first_ms);
     item->last_ms = item->count == 0 ? last_ms : max_i64(item->last_ms, last_ms);
     item->count += count;
     return true;
 }
 
+void use_ledger_enable_marks(struct use_ledger *ledger)
+{
+    ledger->has_marks = true;
+}
+
 void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant)
 {
     struct item *item = find_item(ledger, grant);
-    if (item != NULL && item->count == 0) {
+    if (item != NULL && item->count == 0 && !item->is_started) {
         remove_item(ledger, item);
     } else if (item != NULL) {
         item->finished = true;
@@ -108,27 +116,40 @@ static struct item *find_first_due(const struct use_ledger *ledger, int64_t now_
     return NULL;
 }
 
+/* Appends the item's record, unless there is nothing to report. Returns whether it has appended one. */
+static bool report_item(const struct use_ledger *ledger, struct item *item, bool is_final, struct wire_writer *writer)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    struct grant_use use = {.count = item->count < UINT32_MAX ? item->count : UINT32_MAX,
+                            .first_ms = item->count > 0 ? item->first_ms : item->last_ms,
+                            .last_ms = item->last_ms};
+    if (is_final && item->is_started)
+        use.counting = USE_COUNTING_FINISHED;
+    else if (item->count == 0)
+        return false;
+    else if (!is_final && !item->is_started && ledger->has_marks)
+        use.counting = USE_COUNTING_STARTED;
+    grant_id_format(item->grant, id);
+    use.grant_id = slice_str(id);
+    grant_use_put(writer, FIELD_USE_BATCH_USES, &use);
+    item->count = 0;
+    item->first_take = min_u64(item->first_take, ledger->n_takes);
+    item->is_started |= use.counting == USE_COUNTING_STARTED;
+    return true;
+}
+
 uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *uses)
 {
     struct wire_writer writer = wire_writer(uses);
     struct item *item;
     uint32_t n = 0;
+    ledger->n_takes++;
     for (uint32_t i = 0; i < VISITS_MAX && n < LIMIT_USE_BATCH && (item = find_first_due(ledger, now_ms)) != NULL;
          i++) {
-        const bool is_last_queue = item->queue == QUEUES - 1, was_used = item->count > 0;
-        if (was_used) {
-            char id[GRANT_ID_TEXT_SIZE];
-            grant_id_format(item->grant, id);
-            grant_use_put(&writer, FIELD_USE_BATCH_USES,
-                          &(struct grant_use){.grant_id = slice_str(id),
-                                              .count = item->count < UINT32_MAX ? item->count : UINT32_MAX,
-                                              .first_ms = item->first_ms,
-                                              .last_ms = item->last_ms});
-            item->count = 0;
-            ledger->waiting--;
-            n++;
-        }
-        if (item->finished || now_ms == INT64_MAX || (is_last_queue && !was_used)) {
+        const bool is_last_queue = item->queue == QUEUES - 1;
+        const bool is_final = item->finished || now_ms == INT64_MAX || (is_last_queue && item->count == 0);
+        n += report_item(ledger, item, is_final, &writer);
+        if (is_final) {
             remove_item(ledger, item);
         } else {
             move_to_queue(ledger, item, item->queue + !is_last_queue);
@@ -149,7 +170,13 @@ bool use_ledger_has_first_use(const struct use_ledger *ledger)
     return !TAILQ_EMPTY(&ledger->queues[0]);
 }
 
-uint32_t use_ledger_waiting(const struct use_ledger *ledger)
+uint64_t use_ledger_takes(const struct use_ledger *ledger)
 {
-    return ledger->waiting;
+    return ledger->n_takes;
+}
+
+uint64_t use_ledger_first_take(const struct use_ledger *ledger, struct grant_id grant)
+{
+    const struct item *item = find_item(ledger, grant);
+    return item == NULL ? 0 : item->first_take;
 }

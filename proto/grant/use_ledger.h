@@ -22,6 +22,8 @@ void use_ledger_free(struct use_ledger *ledger);
  * ledger already has LIMIT_USE_LEDGER other grants. */
 bool use_ledger_add(struct use_ledger *ledger, struct grant_id grant, uint64_t count, int64_t first_ms,
                     int64_t last_ms) LAPSE_MUST_USE;
+/* Makes later reports mark when the ledger starts and finishes counting a grant (enum use_counting). */
+void use_ledger_enable_marks(struct use_ledger *ledger);
 /* Marks a grant as ended. Its unreported uses are due immediately, and its entry is removed afterwards. */
 void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant);
 
@@ -33,7 +35,10 @@ uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *
 bool use_ledger_is_due(const struct use_ledger *ledger, int64_t now_ms);
 /* Returns true if the first use of some grant may not have been reported yet. */
 bool use_ledger_has_first_use(const struct use_ledger *ledger);
-/* Returns the number of grants with unreported uses. */
-uint32_t use_ledger_waiting(const struct use_ledger *ledger);
+/* Returns the number of calls of use_ledger_take() so far. */
+uint64_t use_ledger_takes(const struct use_ledger *ledger);
+/* Returns the number of the call of use_ledger_take(), from 1, that returned the grant's first use. Returns UINT64_MAX
+ * if that use is still in the ledger, and 0 if the ledger has no entry for the grant. */
+uint64_t use_ledger_first_take(const struct use_ledger *ledger, struct grant_id grant);
 
 #endif

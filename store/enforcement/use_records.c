@@ -40,6 +40,9 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
                           "a new instance");
     for (struct slice uses = batch->uses; grant_use_next(&uses, &use);) {
         uint32_t slot = slot_of(store, &use);
+        if (use.counting != 0)
+            return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
+                              "uses: only nodes may set counting; omit the field");
         if (slot != 0 && !scope_overlaps(store_string(store, point->scope),
                                          store_string(store, store_record(store, slot)->resource)))
             return lapse_fail(

@@ -8,7 +8,7 @@ from tests.support.harness import LAPSED, eventually, principal, run
 
 WRITE_EVENTS = "EVENT_ACTIVATED", "EVENT_REVOKED", "EVENT_LOCKED"
 # The small files beside the log (node/shared/side_file.h).
-SIDE_FILES = "backup", "clock", "homes.latest", "lost-points", "refusals"
+SIDE_FILES = "backup", "clock", "homes.latest", "lost-points", "refusals", "uses"
 # The frame of a vote (raft/log/log_frame.h): its header and sequence number, an optional term and an optional node ID.
 VOTE = re.compile(rb"\xf6\xfc\xfd\xfe.{12}\x09.{8}(?:\x12.(?:\x09(.{8}))?(?:\x11(.{8}))?)?", re.S)
 # A power cut is no damage, so no node may log these messages.

@@ -21,6 +21,7 @@ static const struct addition {
     {"lapse.v1.Exposure", "confined"},
     {"lapse.v1.Exposure", "lists_presenters"},
     {"lapse.v1.Exposure", "presenters"},
+    {"lapse.v1.GrantUse", "counting"},
     {"lapse.v1.Issuer", "authorization_parameters"},
     {"lapse.v1.Login", "origin"},
     {"lapse.v1.Point", "activation_revision"},

@@ -13,7 +13,7 @@
 #include "base/rotated_file.h"
 #include "client/audit/auditor/audit_event.h"
 
-#define SESSION_HEX 16
+#define SESSION_HEX (AUDIT_STATEMENT_SESSION_SIZE - 1)
 
 struct statement_session {
     char id[SESSION_HEX + 1];
@@ -23,8 +23,9 @@ struct statement_session {
 };
 
 struct audit_statements {
-    json_t *index; /* Maps a session's ID to its index in `sessions`. */
-    json_t *files; /* The keys identify the files that have been read. */
+    json_t *index;   /* Maps a session's ID to its index in `sessions`. */
+    json_t *unended; /* The keys are the IDs of the sessions whose start is recorded, but not their end. */
+    json_t *files;   /* The keys identify the files that have been read. */
     struct statement_session *sessions;
     uint32_t n, capacity;
     struct audit_statements_verdict verdict;
@@ -36,6 +37,7 @@ struct audit_statements *audit_statements_new(void)
 {
     struct audit_statements *statements = mem_calloc(1, sizeof *statements);
     statements->index = json_object();
+    statements->unended = json_object();
     statements->files = json_object();
     return statements;
 }
@@ -48,6 +50,7 @@ void audit_statements_free(struct audit_statements *statements)
         EVP_MD_CTX_free(statements->sessions[i].digest);
     free(statements->sessions);
     json_decref(statements->index);
+    json_decref(statements->unended);
     json_decref(statements->files);
     free(statements);
 }
@@ -145,6 +148,26 @@ struct statement_claim {
     uint64_t lines;
 };
 
+/* client/integrations/proxy/session_login.c writes the description. */
+bool audit_statements_read_id(const char *description, char id[AUDIT_STATEMENT_SESSION_SIZE])
+{
+    const char *at = strstr(description, ", session ");
+    return slice_starts_with(slice_str(description), slice_str("postgresql ")) && at != NULL &&
+           sscanf(at, ", session %16[0-9a-f]", id) == 1 && strlen(id) == SESSION_HEX;
+}
+
+/* Tracks the sessions without an end, because their lines may have been removed from the files. */
+static void follow_session(struct audit_statements *statements, const json_t *event)
+{
+    char id[AUDIT_STATEMENT_SESSION_SIZE];
+    if (!audit_statements_read_id(audit_text(event, "session.description"), id))
+        return;
+    if (audit_equals(event, "type", "EVENT_SESSION_STARTED"))
+        CHECK(json_object_set_new(statements->unended, id, json_true()) == 0);
+    else if (audit_equals(event, "type", "EVENT_SESSION_ENDED") && audit_equals(event, "session.other_grant_id", ""))
+        (void)json_object_del(statements->unended, id);
+}
+
 static bool read_claim(const char *record, struct statement_claim *claim)
 {
     const char *at = strstr(record, "session=");
@@ -169,6 +192,7 @@ void audit_statements_compare(void *arg, const struct lapse_audit_record *record
     struct audit_statements_verdict *verdict = &statements->verdict;
     struct statement_claim claim;
     (void)record;
+    follow_session(statements, event);
     if (!audit_equals(event, "type", "EVENT_SESSION_ENDED") ||
         !read_claim(audit_text(event, "session.record"), &claim) || claim.lines == 0)
         return;
@@ -183,6 +207,13 @@ void audit_statements_compare(void *arg, const struct lapse_audit_record *record
         statements->bad_lines = session->lines;
         statements->bad_expected = claim.lines;
     }
+}
+
+static void add_open_session(struct audit_statements_verdict *verdict, const char *id)
+{
+    if (verdict->open < AUDIT_STATEMENTS_NAMED)
+        (void)snprintf(verdict->open_ids[verdict->open], sizeof verdict->open_ids[0], "%s", id);
+    verdict->open++;
 }
 
 lapse_result audit_statements_end(const struct audit_statements *statements, struct audit_statements_verdict *verdict,
@@ -200,6 +231,12 @@ lapse_result audit_statements_end(const struct audit_statements *statements, str
                           statements->bad, statements->bad_lines, statements->bad_expected);
     *verdict = statements->verdict;
     for (uint32_t i = 0; i < statements->n; i++)
-        verdict->open += statements->sessions[i].digest != NULL;
+        if (statements->sessions[i].digest != NULL)
+            add_open_session(verdict, statements->sessions[i].id);
+    const char *id;
+    json_t *value;
+    json_object_foreach (statements->unended, id, value)
+        if (find_session(statements, id) == NULL)
+            add_open_session(verdict, id);
     return lapse_ok();
 }

@@ -13,14 +13,24 @@
 
 struct audit_statements;
 
+/* Maximum number of unverifiable sessions that a verdict names. */
+#define AUDIT_STATEMENTS_NAMED 100
+/* Size of the ID that the proxy gives a session, with its NUL. */
+#define AUDIT_STATEMENT_SESSION_SIZE 17
+
 struct audit_statements_verdict {
     uint64_t sessions, lines; /* The numbers of verified sessions and lines. */
     /* Number of sessions that cannot be verified, because they have no final record: they are still open, or the proxy
      * died. */
     uint64_t open;
+    char open_ids[AUDIT_STATEMENTS_NAMED][AUDIT_STATEMENT_SESSION_SIZE]; /* The IDs of the first of them. */
     /* Number of sessions in the audit log whose lines are not in the statement files that were read. */
     uint64_t elsewhere;
 };
+
+/* Returns whether a session's description is one of the PostgreSQL proxy, and if so writes the ID under which the
+ * statement log has its lines. */
+bool audit_statements_read_id(const char *description, char id[AUDIT_STATEMENT_SESSION_SIZE]);
 
 struct audit_statements *audit_statements_new(void);
 void audit_statements_free(struct audit_statements *statements); /* Accepts NULL. */

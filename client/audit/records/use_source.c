@@ -56,8 +56,8 @@ lapse_result use_source_points(struct lapse_client *client, uint32_t timeout_ms,
 static lapse_result read_gaps(struct lapse_client *client, uint32_t timeout_ms, const struct record_range *range,
                               uint64_t from_revision, struct unused *unused, struct lapse_error *error)
 {
-    static const enum lapse_event_type types[] = {LAPSE_EVENT_POINT_ENDED, LAPSE_EVENT_LEVEL_RAISED,
-                                                  LAPSE_EVENT_EPOCH_STARTED};
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_POINT_FENCED, LAPSE_EVENT_POINT_ENDED,
+                                                  LAPSE_EVENT_LEVEL_RAISED, LAPSE_EVENT_EPOCH_STARTED};
     const struct lapse_audit_tail_args wanted = {{.types = types, .n_types = ARRAY_LEN(types)},
                                                  from_revision > range->first ? from_revision : range->first,
                                                  range->last};

@@ -11,7 +11,7 @@
 /* Reads the registered enforcement points. Call it first. */
 lapse_result use_source_points(struct lapse_client *client, uint32_t timeout_ms, struct use_gaps *gaps,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads the records of terminated points, upgrades and restores from `from_revision` on, or all of them if it is 0. */
+/* Reads the records of lost points, upgrades and restores from `from_revision` on, or all of them if it is 0. */
 lapse_result use_source_gaps(struct lapse_client *client, uint32_t timeout_ms, uint64_t from_revision,
                              struct unused *unused, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result use_source_eligibility(struct lapse_client *client, uint32_t timeout_ms, struct unused *unused,

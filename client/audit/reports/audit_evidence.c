@@ -10,9 +10,11 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
+#include "client/audit/auditor/audit_statements.h"
 #include "client/audit/reports/audit_evidence_internal.h"
 #include "client/audit/reports/calls.h"
 #include "client/audit/reports/exposure_trail.h"
+#include "client/audit/reports/node_gaps.h"
 #include "client/audit/reports/session_end.h"
 #include "client/audit/reports/task_timeline.h"
 #include "client/audit/reports/use_sum.h"
@@ -45,6 +47,8 @@ struct grant_evidence *evidence_new(const char *grant_id, bool from_start)
     evidence->policies = json_object();
     evidence->locks = json_array();
     evidence->use = use_sum_new();
+    evidence->node_gaps = node_gaps_new();
+    evidence->point_gaps = json_array();
     return evidence;
 }
 
@@ -57,11 +61,12 @@ void evidence_free(struct grant_evidence *evidence)
 {
     if (evidence == NULL)
         return;
-    json_t *const all[] = {evidence->grant,    evidence->timeline,   evidence->sessions,  evidence->barriers,
-                           evidence->receipts, evidence->points,     evidence->policies,  evidence->review,
-                           evidence->end,      evidence->locks,      evidence->policy,    evidence->parents,
-                           evidence->advisory, evidence->check_only, evidence->leases,    evidence->named,
-                           evidence->use,      evidence->exposures,  evidence->summarized};
+    json_t *const all[] = {evidence->grant,     evidence->timeline,   evidence->sessions,   evidence->barriers,
+                           evidence->receipts,  evidence->points,     evidence->policies,   evidence->review,
+                           evidence->end,       evidence->locks,      evidence->policy,     evidence->parents,
+                           evidence->advisory,  evidence->check_only, evidence->leases,     evidence->named,
+                           evidence->use,       evidence->exposures,  evidence->summarized, evidence->node_gaps,
+                           evidence->point_gaps};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     task_timeline_free(evidence->task);
@@ -104,20 +109,54 @@ static bool has_ended_access(const struct grant_evidence *evidence)
 
 bool evidence_needs_points(const struct grant_evidence *evidence)
 {
-    return lacks_use(evidence) || has_ended_access(evidence);
+    return audit_number(evidence->grant, "activated_ms") != 0 || evidence->task != NULL;
+}
+
+bool evidence_awaits_node(const struct grant_evidence *evidence, int64_t since_ms)
+{
+    return (audit_number(evidence->end, "recorded_ms") > since_ms &&
+            node_gaps_is_counting(evidence->node_gaps, evidence->id)) ||
+           (evidence->task != NULL && task_timeline_awaits_node(evidence->task, since_ms));
+}
+
+static struct use_span span_of(const json_t *grant)
+{
+    return (struct use_span){audit_text(grant, "resource"), audit_number(grant, "activated_ms"),
+                             audit_number(grant, "deadline_ms"), audit_number(grant, "ended_ms")};
+}
+
+void evidence_find_gaps(struct grant_evidence *evidence, struct use_gaps *gaps)
+{
+    const struct use_span span = span_of(evidence->grant);
+    json_array_clear(evidence->point_gaps);
+    use_gaps_list(gaps, &span, evidence->point_gaps);
+}
+
+void evidence_note_unknown_gaps(struct grant_evidence *evidence, int64_t time_ms, const char *reason)
+{
+    char words[USE_REASON_SIZE / 2];
+    snprintf(words, sizeof words, "the records of the enforcement points cannot be read: %.250s", reason);
+    json_array_append_new(evidence->point_gaps, use_gap_new("", "UNKNOWN", time_ms, words));
 }
 
 void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gaps)
 {
-    const json_t *grant = evidence->grant;
-    const struct use_span span = {audit_text(grant, "resource"), audit_number(grant, "activated_ms"),
-                                  audit_number(grant, "deadline_ms"), audit_number(grant, "ended_ms")};
+    const struct use_span span = span_of(evidence->grant);
     char detail[UNUSED_DETAIL_SIZE];
     bool is_never_used = false;
+    evidence_find_gaps(evidence, gaps);
+    if (evidence->task != NULL)
+        task_timeline_find_gaps(evidence->task, gaps);
     if (lacks_use(evidence)) {
-        is_never_used = unused_is_never(gaps, &span, detail);
+        struct use_knowledge known;
+        use_gaps_evaluate(gaps, &span, &known);
+        is_never_used = known.until_ms != 0;
         json_object_set_new(evidence->use, "never_used", json_boolean(is_never_used));
-        json_object_set_new(evidence->use, "summary", audit_truncated_text(detail));
+        json_object_set_new(evidence->use, "summary", audit_truncated_text(unused_explain(&known, detail)));
+        if (known.final_ms != 0)
+            json_object_set_new(evidence->use, "final_ms", json_integer(known.final_ms));
+        if (known.until_ms == INT64_MAX) /* A grant that was never used has no records that could be lost. */
+            json_array_clear(evidence->point_gaps);
     }
     const char *point = is_never_used || !has_ended_access(evidence) ? NULL : use_gaps_find_check_only(gaps, &span);
     json_decref(evidence->check_only);
@@ -198,6 +237,14 @@ static void add_use_entry(struct grant_evidence *evidence, const struct lapse_au
 static void handle_use(struct grant_evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
 {
     char title[LIMIT_POINT_ID + 32], clock[AUDIT_CLOCK_SIZE];
+    struct lapse_grant_use use = {.grant_id = evidence->id,
+                                  .point = audit_text(event, "use.point"),
+                                  .last_ms = audit_number(event, "use.last_ms")};
+    if (audit_equals(event, "use.counting", "USE_COUNTING_STARTED"))
+        use.counting = LAPSE_USE_COUNTING_STARTED;
+    else if (audit_equals(event, "use.counting", "USE_COUNTING_FINISHED"))
+        use.counting = LAPSE_USE_COUNTING_FINISHED;
+    node_gaps_add(evidence->node_gaps, &use);
     if (!use_sum_add(evidence->use, event))
         return;
     snprintf(title, sizeof title, "First used at %s", audit_text(event, "use.point"));
@@ -358,6 +405,12 @@ bool session_has_statements(const json_t *session)
     return strstr(audit_text(session, "record"), "statements=") != NULL;
 }
 
+bool session_lacks_digest(const json_t *session)
+{
+    char id[AUDIT_STATEMENT_SESSION_SIZE];
+    return audit_statements_read_id(audit_text(session, "description"), id) && *audit_text(session, "record") == '\0';
+}
+
 bool session_has_incomplete_statements(const json_t *session)
 {
     return strstr(audit_text(session, "record"), " incomplete") != NULL;
@@ -371,7 +424,7 @@ static bool is_ordinary(const struct grant_evidence *evidence, const json_t *ses
         evidence->end != NULL ? audit_number(evidence->end, "time_ms") : audit_number(evidence->grant, "deadline_ms");
     return audit_number(session, "ended_ms") != 0 && *audit_text(session, "failure") == '\0' &&
            !call_may_be_running(session) && !session_has_incomplete_statements(session) &&
-           session_end_late_ms(evidence->leases, session, grant_end_ms) == 0;
+           !session_lacks_digest(session) && session_end_late_ms(evidence->leases, session, grant_end_ms) == 0;
 }
 
 static void set_number(json_t *object, const char *name, int64_t value)

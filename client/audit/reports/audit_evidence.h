@@ -4,9 +4,9 @@
  *   records --evidence_add--> evidence --evidence_document--> JSON --evidence_layout--> text or HTML
  *
  * The document (lapse-audit(5)) has the members "grant" (its last state), "policy", "approvals", "sessions",
- * "summarized_sessions", "uses", "use", "enforcement" (with the receipts), "exposures", "review", "timeline", "checks"
- * (which evidence is present or missing), "complete" and "proof". It also has "task" if the grant started a task
- * (task_timeline.h). */
+ * "summarized_sessions", "uses", "use", "enforcement" (with the receipts), "exposures", "gaps", "review", "timeline",
+ * "checks" (which evidence is present or missing), "complete" and "proof". It also has "task" if the grant started a
+ * task (task_timeline.h). */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_AUDIT_EVIDENCE_H
 
@@ -38,14 +38,20 @@ void evidence_barrier(struct grant_evidence *evidence, const struct lapse_barrie
 void evidence_set_open_exposures(struct grant_evidence *evidence, const struct lapse_exposure *exposures, size_t n);
 /* Returns the exposures that concern the grant, by ID. The result is borrowed. */
 json_t *evidence_exposures(const struct grant_evidence *evidence);
-/* Returns true if evidence_classify_use could add to the document: the grant's access has ended, or has no recorded
- * use. */
+/* Returns true if evidence_classify_use could add to the document, because a grant was activated. */
 bool evidence_needs_points(const struct grant_evidence *evidence);
+/* Returns true if the grant, or another grant of its task, has ended since `since_ms`, and a node that has counted its
+ * uses has yet to record the last of them. */
+bool evidence_awaits_node(const struct grant_evidence *evidence, int64_t since_ms);
 /* Returns true if a session of the grant, or of another grant of its task, has no recorded end. */
 bool evidence_lacks_session_end(const struct grant_evidence *evidence);
-/* Determines whether a grant without recorded use is proven to be unused, and whether a check-only point may have
- * admitted a grant that has ended. Without this call, the document leaves both questions open. */
+/* Determines which enforcement points may have lost records of the grant or its task, whether a grant without recorded
+ * use is proven to be unused, and whether a check-only point may have admitted a grant that has ended. Without this
+ * call, the document leaves these questions open. */
 void evidence_classify_use(struct grant_evidence *evidence, struct use_gaps *gaps);
+/* Replaces evidence_classify_use if the records of the enforcement points cannot be read at `time_ms`, because of
+ * `reason`. The evidence is then incomplete. */
+void evidence_note_unknown_gaps(struct grant_evidence *evidence, int64_t time_ms, const char *reason);
 /* Returns whether any record of the grant was added. */
 bool evidence_found(const struct grant_evidence *evidence);
 /* Returns the revision of the first record in the document, or 0 if there is none. */

@@ -2,7 +2,8 @@
  *
  * A check is PRESENT, MISSING, OPEN (still in progress) or NOT_NEEDED. Enforcement and tool calls may also be
  * NOT_ENDED, a gateway may be ADVISORY, a resolved exposure may be ATTESTED, and uses without a session are COUNTED.
- * The end of sessions at a check-only point is ASSUMED. The evidence is complete if no check is MISSING or OPEN,
+ * The end of sessions at a check-only point is ASSUMED, and the digest of a session that has moved to an extension is
+ * ELSEWHERE. The evidence is complete if no check is MISSING or OPEN,
  * and no exposure is open. */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include "client/audit/reports/audit_evidence_internal.h"
 #include "client/audit/reports/calls.h"
 #include "client/audit/reports/exposure_trail.h"
+#include "client/audit/reports/node_gaps.h"
 #include "client/audit/reports/session_end.h"
 #include "client/audit/reports/task_timeline.h"
 #include "client/audit/reports/use_sum.h"
@@ -23,6 +25,8 @@
 
 #define DETAIL 512
 #define TERMINATION_SIZE 128
+/* Maximum number of gaps that have a check of their own. The member "gaps" has all of them. */
+#define GAPS_DISPLAYED 20
 
 struct checks {
     json_t *array;
@@ -267,6 +271,54 @@ static void check_calls(struct checks *checks, const struct grant_evidence *evid
     check_add(checks, "Gateway", "ADVISORY", detail);
 }
 
+/* Returns whether a session's proxy has stopped without reporting the digest of its statements. */
+static bool has_lost_digest(const struct grant_evidence *evidence, const json_t *session)
+{
+    return session_lacks_digest(session) && audit_number(session, "ended_ms") == 0 &&
+           (evidence->end != NULL || find_termination(evidence, session) != NULL);
+}
+
+/* Returns a new array of everything that may have removed records of the grant. */
+static json_t *gaps_json(const struct grant_evidence *evidence)
+{
+    json_t *gaps = json_deep_copy(evidence->point_gaps), *item;
+    char words[DETAIL];
+    const char *id;
+    size_t i;
+    node_gaps_list(evidence->node_gaps, evidence->id, evidence->end != NULL, gaps);
+    json_object_foreach (evidence->sessions, id, item) {
+        if (!has_lost_digest(evidence, item))
+            continue;
+        snprintf(words, sizeof words, "has reported no digest of the statements of \"%s\"",
+                 audit_text(item, "description"));
+        json_array_append_new(
+            gaps, use_gap_new(audit_text(item, "point"), "NO_DIGEST", audit_number(item, "started_ms"), words));
+    }
+    json_array_foreach (gaps, i, item)
+        json_object_set_new(item, "grant_id", json_string(evidence->id));
+    return gaps;
+}
+
+static void check_gaps(struct checks *checks, const struct grant_evidence *evidence)
+{
+    json_t *gaps = gaps_json(evidence), *gap;
+    char detail[2 * DETAIL];
+    size_t i;
+    json_array_foreach (gaps, i, gap) {
+        const bool is_digest = audit_equals(gap, "cause", "NO_DIGEST");
+        if (i == GAPS_DISPLAYED) {
+            snprintf(detail, sizeof detail, "the JSON format lists %zu more gaps", json_array_size(gaps) - i);
+            check_add(checks, "Records", "MISSING", detail);
+            break;
+        }
+        snprintf(detail, sizeof detail, "%s, so %s", audit_text(gap, "detail"),
+                 is_digest ? "its statement log cannot be verified" : "sessions or uses may have no record");
+        check_add(checks, is_digest ? "Statements" : "Records",
+                  audit_equals(gap, "cause", USE_GAP_OVERDUE) ? "OPEN" : "MISSING", detail);
+    }
+    json_decref(gaps);
+}
+
 /* Checks the sessions whose statements a proxy has logged. */
 static void check_statements(struct checks *checks, const struct grant_evidence *evidence)
 {
@@ -274,9 +326,19 @@ static void check_statements(struct checks *checks, const struct grant_evidence 
     const char *id;
     json_t *session;
     char detail[DETAIL];
+    const char *successor = NULL;
     json_object_foreach (evidence->sessions, id, session) {
+        if (session_lacks_digest(session) && audit_number(session, "ended_ms") != 0 &&
+            *audit_text(session, "other_grant_id") != '\0')
+            successor = audit_text(session, "other_grant_id");
         written += session_has_statements(session);
         partly += session_has_incomplete_statements(session);
+    }
+    if (successor != NULL) {
+        snprintf(detail, sizeof detail,
+                 "a session continued under grant %s, whose evidence shows whether its statements can be verified",
+                 successor);
+        check_add(checks, "Statements", "ELSEWHERE", detail);
     }
     if (written == 0)
         return;
@@ -596,9 +658,9 @@ json_t *evidence_document(const struct grant_evidence *evidence, const struct ev
                           int64_t generated_ms)
 {
     static void (*const all[])(struct checks *, const struct grant_evidence *) = {
-        check_request,   check_policy,       check_decision, check_access,     check_end,
-        check_sessions,  check_counted_uses, check_calls,    check_statements, check_enforcement,
-        check_exposures, check_assumption,   check_review,   check_timeline};
+        check_request,     check_policy,       check_decision,   check_access,     check_end,
+        check_sessions,    check_counted_uses, check_calls,      check_statements, check_gaps,
+        check_enforcement, check_exposures,    check_assumption, check_review,     check_timeline};
     struct checks checks = {json_array(), true, false};
     CHECK(evidence->grant != NULL);
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
@@ -620,6 +682,7 @@ json_t *evidence_document(const struct grant_evidence *evidence, const struct ev
     json_object_set(document, "use", evidence->use);
     json_object_set_new(document, "uses_without_session", json_integer(count_uses_without_session(evidence)));
     json_object_set_new(document, "exposures", exposures_json(evidence));
+    json_object_set_new(document, "gaps", gaps_json(evidence));
     if (evidence->task != NULL)
         task_timeline_extend(evidence->task, proof, document);
     return document;

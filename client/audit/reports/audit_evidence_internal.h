@@ -27,6 +27,8 @@ struct grant_evidence {
     int64_t uses_first_ms, uses_last_ms;
     /* The grant's uses at all points (use_sum.h). If there are none, the object also has "never_used" and "summary". */
     json_t *use;
+    json_t *node_gaps;  /* The nodes that count the grant's uses (node_gaps.h). */
+    json_t *point_gaps; /* The result of use_gaps_list. */
     /* The next members describe how the revocation was enforced. */
     uint64_t end_revision;
     uint64_t barrier; /* The barrier of the grant's final event; 0 if unknown. */
@@ -55,6 +57,10 @@ int evidence_compare_sessions(const void *a, const void *b);
 /* These functions return whether a proxy has logged the session's statements, and whether that log is incomplete. */
 bool session_has_statements(const json_t *session);
 bool session_has_incomplete_statements(const json_t *session);
+/* Returns whether this is a session of the PostgreSQL proxy without the record that has its statements' digest. */
+bool session_lacks_digest(const json_t *session);
+/* Sets the grant's `point_gaps`. */
+void evidence_find_gaps(struct grant_evidence *evidence, struct use_gaps *gaps);
 /* Returns the total of the member `name` in the rows of `summarized`. */
 size_t evidence_sum_summarized(const struct grant_evidence *evidence, const char *name);
 

@@ -248,8 +248,17 @@ static bool is_exposed(const struct report *report, const struct grant_history *
     return false;
 }
 
+/* Returns a new array of the gaps in the grant's records (use_gaps.h). */
+static json_t *find_gaps(const struct report *report, const struct grant_history *grant)
+{
+    const struct use_span span = {grant->resource, grant->activated_ms, grant->deadline_ms, grant->ended_ms};
+    json_t *gaps = json_array();
+    unused_list_gaps(report->unused, grant->id, &span, gaps);
+    return gaps;
+}
+
 /* Returns the name of the first missing piece of evidence, or NULL if the evidence is complete. */
-static const char *missing_of(const struct judging *judging, const struct grant_history *grant)
+static const char *missing_of(const struct judging *judging, const struct grant_history *grant, bool has_gaps)
 {
     if (grant->requested_revision < judging->first)
         return "its request";
@@ -265,7 +274,7 @@ static const char *missing_of(const struct judging *judging, const struct grant_
         return "receipts of enforcement points";
     if (grant->break_glass && grant->activated_ms != 0 && json_object_get(judging->report->reviewed, grant->id) == NULL)
         return "the review of a break-glass access";
-    return NULL;
+    return has_gaps ? "records of sessions or uses" : NULL;
 }
 
 json_t *report_evidence(const struct report *report, const struct grant_counts *counts, uint64_t first)
@@ -281,15 +290,17 @@ json_t *report_evidence(const struct report *report, const struct grant_counts *
         const struct grant_history *grant = counts->histories[i];
         if (!in_period(counts, grant->ended_ms))
             continue;
-        const char *what = missing_of(&judging, grant);
+        json_t *gaps = find_gaps(report, grant);
+        const char *what = missing_of(&judging, grant, json_array_size(gaps) > 0);
         ended++;
         complete += what == NULL;
-        if (what == NULL)
-            continue;
-        report_increment(missing, what);
-        if (json_array_size(incomplete) < REPORT_LIST)
-            json_array_append_new(incomplete, json_pack("{s:s, s:s, s:s, s:s}", "grant", grant->id, "subject",
-                                                        grant->subject, "resource", grant->resource, "missing", what));
+        if (what != NULL)
+            report_increment(missing, what);
+        if (what != NULL && json_array_size(incomplete) < REPORT_LIST)
+            json_array_append_new(incomplete,
+                                  json_pack("{s:s, s:s, s:s, s:s, s:O}", "grant", grant->id, "subject", grant->subject,
+                                            "resource", grant->resource, "missing", what, "gaps", gaps));
+        json_decref(gaps);
     }
     json_decref(judging.open_sessions);
     return json_pack("{s:I, s:I, s:f, s:o, s:o}", "ended", ended, "complete", complete, "share_percent",

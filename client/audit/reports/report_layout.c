@@ -186,10 +186,24 @@ static void add_revocations(struct layout *layout, const json_t *document)
                      audit_member(document, "revocation_to_each_point"));
 }
 
+static char *format_missing(const json_t *grant, const char *path)
+{
+    const json_t *gaps = audit_member(grant, "gaps");
+    const size_t n = json_array_size(gaps);
+    if (n == 0)
+        return mem_strdup(audit_text(grant, path));
+    const char *first = audit_text(json_array_get(gaps, 0), "detail");
+    return n == 1 ? field_printf("%s; %s", audit_text(grant, path), first)
+                  : field_printf("%s; %s; lapse evidence lists all %zu gaps", audit_text(grant, path), first, n);
+}
+
 static void add_evidence(struct layout *layout, const json_t *evidence)
 {
-    static const struct layout_field columns[] = {
-        {"Grant", "grant"}, {"Subject", "subject"}, {"Resource", "resource"}, {"Missing", "missing"}, {0}};
+    static const struct layout_field columns[] = {{"Grant", "grant"},
+                                                  {"Subject", "subject"},
+                                                  {"Resource", "resource"},
+                                                  {"Missing", "missing", format_missing},
+                                                  {0}};
     const int64_t ended = audit_number(evidence, "ended");
     layout_add(layout, BLOCK_SECTION, "Evidence");
     layout_add(layout, BLOCK_PARAGRAPH, "Complete evidence: %.1f%% (%" PRId64 " of %" PRId64 " ended grant%s).",
@@ -197,7 +211,8 @@ static void add_evidence(struct layout *layout, const json_t *evidence)
                audit_plural(ended));
     layout_add(layout, BLOCK_PARAGRAPH,
                "Complete evidence consists of a request with a reason, a decision, the end of each session and, for a "
-               "revocation, a receipt from each enforcement point in scope.");
+               "revocation, a receipt from each enforcement point in scope. It is incomplete if an enforcement point "
+               "or a node may have lost records of the grant.");
     layout_table(layout, audit_member(evidence, "incomplete"), columns);
 }
 

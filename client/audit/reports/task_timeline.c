@@ -52,6 +52,20 @@ bool task_timeline_lacks_session_end(const struct task_timeline *timeline)
     return false;
 }
 
+bool task_timeline_awaits_node(const struct task_timeline *timeline, int64_t since_ms)
+{
+    for (size_t i = 0; i < timeline->n; i++)
+        if (evidence_awaits_node(timeline->grants[i], since_ms))
+            return true;
+    return false;
+}
+
+void task_timeline_find_gaps(struct task_timeline *timeline, struct use_gaps *gaps)
+{
+    for (size_t i = 0; i < timeline->n; i++)
+        evidence_find_gaps(timeline->grants[i], gaps);
+}
+
 uint64_t task_timeline_first(const struct task_timeline *timeline)
 {
     return (uint64_t)audit_number(json_array_get(timeline->timeline, 0), "revision");
@@ -352,6 +366,7 @@ void task_timeline_extend(const struct task_timeline *timeline, const struct evi
         json_t *of_grant = evidence_document(timeline->grants[i], proof, audit_number(document, "generated_ms"));
         join_grant(&joining, of_grant);
         join_checks(&joining, of_grant);
+        json_array_extend(audit_member(document, "gaps"), audit_member(of_grant, "gaps"));
         /* Show the enforcement of the task's own barrier, because the first grant may have ended long before the
          * task. */
         if (audit_number(of_grant, "enforcement.id") != 0 &&

@@ -21,6 +21,9 @@ void task_timeline_free(struct task_timeline *timeline);
 uint64_t task_timeline_first(const struct task_timeline *timeline);
 /* Applies evidence_lacks_session_end to the task's grants other than its first. */
 bool task_timeline_lacks_session_end(const struct task_timeline *timeline);
+/* These functions call evidence_awaits_node and evidence_find_gaps for each grant other than the first. */
+bool task_timeline_awaits_node(const struct task_timeline *timeline, int64_t since_ms);
+void task_timeline_find_gaps(struct task_timeline *timeline, struct use_gaps *gaps);
 /* Extends the document of the task's first grant into the document of the task. */
 void task_timeline_extend(const struct task_timeline *timeline, const struct evidence_proof *proof, json_t *document);
 

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/node_gaps.h"
 #include "client/rpc.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/admin_roles.h"
@@ -28,10 +29,14 @@ struct known_eligibility {
     bool has_ended;
     /* Counts of the eligibility's known requests and grants, as of the last analysis. */
     uint64_t requests, grants, verdicts[USED + 1];
+    /* Of the grants with the verdict NO_USE_ON_RECORD, the one whose result is known last, or NULL. */
+    const struct known_grant *least_known;
+    int64_t final_ms; /* When the result for `least_known` is known; INT64_MAX if that may never happen. */
 };
 
 struct unused {
     struct use_gaps *gaps;
+    json_t *node_gaps;
     struct known_grant *grants;
     size_t n_grants, grants_capacity;
     struct known_eligibility *eligibilities;
@@ -44,8 +49,11 @@ struct unused {
 struct unused *unused_new(void)
 {
     struct unused *unused = mem_calloc(1, sizeof *unused);
-    *unused = (struct unused){
-        .gaps = use_gaps_new(), .by_id = json_object(), .by_name = json_object(), .basis_since_ms = INT64_MAX};
+    *unused = (struct unused){.gaps = use_gaps_new(),
+                              .node_gaps = node_gaps_new(),
+                              .by_id = json_object(),
+                              .by_name = json_object(),
+                              .basis_since_ms = INT64_MAX};
     return unused;
 }
 
@@ -61,6 +69,7 @@ void unused_free(struct unused *unused)
     for (size_t i = 0; i < unused->n_eligibilities; i++)
         codec_release(&schema_eligibility, &unused->eligibilities[i].it);
     use_gaps_free(unused->gaps);
+    json_decref(unused->node_gaps);
     json_decref(unused->by_id);
     json_decref(unused->by_name);
     free(unused->grants);
@@ -71,6 +80,12 @@ void unused_free(struct unused *unused)
 struct use_gaps *unused_gaps(struct unused *unused)
 {
     return unused->gaps;
+}
+
+void unused_list_gaps(struct unused *unused, const char *grant_id, const struct use_span *span, json_t *list)
+{
+    use_gaps_list(unused->gaps, span, list);
+    node_gaps_list(unused->node_gaps, grant_id, span->ended_ms != 0, list);
 }
 
 /* --- Collecting --------------------------------------------------------------------------------------------------- */
@@ -158,6 +173,8 @@ void unused_add_event(struct unused *unused, const struct lapse_event *event)
 {
     use_gaps_add_event(unused->gaps, event);
     if (event->type == LAPSE_EVENT_USE_RECORDED)
+        node_gaps_add(unused->node_gaps, &event->use);
+    if (event->type == LAPSE_EVENT_USE_RECORDED)
         grant_of(unused, event->use.grant_id)->is_used = true;
     else if (*event->grant.id != '\0')
         unused_add_grant(unused, &event->grant);
@@ -178,17 +195,24 @@ void unused_add_record(void *unused, const struct lapse_audit_record *record)
 
 /* --- Grants ------------------------------------------------------------------------------------------------------- */
 
-bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE])
+const char *unused_explain(const struct use_knowledge *known, char detail[UNUSED_DETAIL_SIZE])
 {
-    char reason[USE_REASON_SIZE], clock[AUDIT_CLOCK_SIZE];
-    int64_t until_ms = use_gaps_known_until(gaps, span, reason);
-    if (until_ms == 0)
-        snprintf(detail, UNUSED_DETAIL_SIZE, "no use on record; %s", reason);
-    else if (until_ms == INT64_MAX)
+    char clock[AUDIT_CLOCK_SIZE];
+    if (known->until_ms == 0)
+        snprintf(detail, UNUSED_DETAIL_SIZE, "no use on record; %s", known->reason);
+    else if (known->until_ms == INT64_MAX)
         snprintf(detail, UNUSED_DETAIL_SIZE, "never used");
     else
-        snprintf(detail, UNUSED_DETAIL_SIZE, "never used, up to %s", audit_clock(until_ms, clock));
-    return until_ms != 0;
+        snprintf(detail, UNUSED_DETAIL_SIZE, "never used, up to %s", audit_clock(known->until_ms, clock));
+    if (known->final_ms != 0)
+        cstr_append(detail, UNUSED_DETAIL_SIZE, "; the result is final by %s", audit_clock(known->final_ms, clock));
+    return detail;
+}
+
+static void evaluate_grant(const struct unused *unused, const struct known_grant *grant, struct use_knowledge *known)
+{
+    const struct use_span span = {grant->resource, grant->activated_ms, grant->deadline_ms, grant->ended_ms};
+    use_gaps_evaluate(unused->gaps, &span, known);
 }
 
 struct finding {
@@ -203,12 +227,14 @@ struct findings {
     size_t n, capacity;
 };
 
-/* Appends a finding, and takes ownership of `json`. */
-static void add_finding(struct findings *findings, enum verdict verdict, bool is_active, json_t *json)
+/* Appends a finding, and takes ownership of `json`. `final_ms` is as in struct use_knowledge. */
+static void add_finding(struct findings *findings, enum verdict verdict, bool is_active, int64_t final_ms, json_t *json)
 {
     static const char *const names[] = {"NEVER_USED", "NEVER_REQUESTED", "NO_USE_ON_RECORD", "USED"};
     CHECK(json != NULL);
     json_object_set_new(json, "finding", json_string(names[verdict]));
+    if (final_ms != 0)
+        json_object_set_new(json, "final_ms", json_integer(final_ms));
     ARRAY_GROW(findings->all, findings->n, findings->capacity);
     findings->all[findings->n] = (struct finding){verdict, is_active, json, findings->n};
     findings->n++;
@@ -218,24 +244,26 @@ static void add_finding(struct findings *findings, enum verdict verdict, bool is
 struct group {
     const struct known_grant *newest;
     size_t n, n_active;
-    char detail[UNUSED_DETAIL_SIZE]; /* The detail of the newest grant. */
+    struct use_knowledge known; /* The result for the newest grant. */
 };
 
 static void end_group(struct findings *findings, enum verdict verdict, struct group *group)
 {
     const struct known_grant *newest = group->newest;
-    char detail[UNUSED_DETAIL_SIZE + 96];
+    char detail[UNUSED_DETAIL_SIZE + 128], explanation[UNUSED_DETAIL_SIZE];
+    if (group->n == 0)
+        return;
+    unused_explain(&group->known, explanation);
     if (group->n == 1)
         snprintf(detail, sizeof detail, "%s grant %s: %s", group->n_active > 0 ? "active" : "ended", newest->id,
-                 group->detail);
-    else if (group->n > 1)
+                 explanation);
+    else
         snprintf(detail, sizeof detail, "%zu grants, %zu of them active; the newest is %s: %s", group->n,
-                 group->n_active, newest->id, group->detail);
-    if (group->n > 0)
-        add_finding(findings, verdict, group->n_active > 0,
-                    json_pack("{s:s, s:s, s:s, s:s, s:I, s:o}", "eligibility", "", "grant", newest->id, "who",
-                              newest->subject, "what", newest->resource, "number", (json_int_t)group->n, "detail",
-                              audit_truncated_text(detail)));
+                 group->n_active, newest->id, explanation);
+    add_finding(findings, verdict, group->n_active > 0, group->known.final_ms,
+                json_pack("{s:s, s:s, s:s, s:s, s:I, s:o}", "eligibility", "", "grant", newest->id, "who",
+                          newest->subject, "what", newest->resource, "number", (json_int_t)group->n, "detail",
+                          audit_truncated_text(detail)));
     group->n = group->n_active = 0;
 }
 
@@ -286,21 +314,26 @@ static const struct known_grant **without_use(struct unused *unused, size_t *n)
 static void find_grants(struct unused *unused, int64_t from_ms, int64_t to_ms, struct findings *findings)
 {
     struct group groups[NO_USE_ON_RECORD + 1] = {{0}};
-    char detail[UNUSED_DETAIL_SIZE];
+    struct use_knowledge known;
     size_t n;
     const struct known_grant **sorted = without_use(unused, &n);
     for (size_t i = 0; i < n; i++) {
         const struct known_grant *grant = sorted[i];
-        const struct use_span span = {grant->resource, grant->activated_ms, grant->deadline_ms, grant->ended_ms};
-        const enum verdict verdict = unused_is_never(unused->gaps, &span, detail) ? NEVER_USED : NO_USE_ON_RECORD;
+        evaluate_grant(unused, grant, &known);
+        const enum verdict verdict = known.until_ms != 0 ? NEVER_USED : NO_USE_ON_RECORD;
+        const int64_t final_ms = known.final_ms != 0 ? known.final_ms : INT64_MAX;
         struct known_eligibility *eligibility = eligibility_of(unused, grant);
         if (eligibility != NULL)
             eligibility->verdicts[verdict]++;
+        if (eligibility != NULL && verdict == NO_USE_ON_RECORD && final_ms >= eligibility->final_ms) {
+            eligibility->least_known = grant;
+            eligibility->final_ms = final_ms;
+        }
         if (grant->activated_ms < to_ms && (grant->ended_ms == 0 || grant->ended_ms > from_ms)) {
             groups[verdict].newest = grant;
             groups[verdict].n++;
             groups[verdict].n_active += grant->ended_ms == 0;
-            memcpy(groups[verdict].detail, detail, sizeof detail);
+            groups[verdict].known = known;
         }
         if (i + 1 == n || compare_access(grant, sorted[i + 1]) != 0) {
             end_group(findings, NEVER_USED, &groups[NEVER_USED]);
@@ -315,9 +348,9 @@ static void find_grants(struct unused *unused, int64_t from_ms, int64_t to_ms, s
 /* Classifies an eligibility. The cluster's list has its current request count, whereas a record has only the count at
  * the time when it was set or certified. */
 static enum verdict classify_eligibility(const struct unused *unused, const struct known_eligibility *e, char *detail,
-                                         size_t size)
+                                         size_t size, int64_t *final_ms)
 {
-    char clock[AUDIT_CLOCK_SIZE];
+    char clock[AUDIT_CLOCK_SIZE], explanation[UNUSED_DETAIL_SIZE];
     const bool has_all = unused->is_listed ? e->requests >= e->it.uses : unused->basis_since_ms <= e->it.put_ms;
     const enum verdict verdict = e->verdicts[USED] > 0                       ? USED
                                  : !has_all || e->verdicts[NO_USE_ON_RECORD] ? NO_USE_ON_RECORD
@@ -333,6 +366,13 @@ static enum verdict classify_eligibility(const struct unused *unused, const stru
     else
         snprintf(detail, size, "no use on record; grants checked: %" PRIu64 "%s", e->grants,
                  has_all ? "" : ", and there may be older ones");
+    *final_ms = 0;
+    if (verdict == NO_USE_ON_RECORD && e->least_known != NULL) {
+        struct use_knowledge known;
+        evaluate_grant(unused, e->least_known, &known);
+        cstr_append(detail, size, "; grant %s: %s", e->least_known->id, unused_explain(&known, explanation));
+        *final_ms = has_all ? known.final_ms : 0;
+    }
     return verdict;
 }
 
@@ -360,12 +400,13 @@ static bool waits_for(const struct lapse_campaign *source, const struct lapse_el
 static void find_eligibility(const struct unused *unused, const struct lapse_campaign *campaign,
                              struct findings *findings)
 {
-    char detail[UNUSED_DETAIL_SIZE];
+    char detail[UNUSED_DETAIL_SIZE + 160];
+    int64_t final_ms;
     for (size_t i = 0; i < unused->n_eligibilities; i++) {
         const struct known_eligibility *e = &unused->eligibilities[i];
-        const enum verdict verdict = classify_eligibility(unused, e, detail, sizeof detail);
+        const enum verdict verdict = classify_eligibility(unused, e, detail, sizeof detail, &final_ms);
         if (!e->has_ended && (campaign == NULL ? verdict != USED : waits_for(campaign, &e->it)))
-            add_finding(findings, verdict, false,
+            add_finding(findings, verdict, false, final_ms,
                         json_pack("{s:s, s:s, s:s, s:s, s:I, s:s}", "eligibility", e->it.name, "grant", "", "who",
                                   e->it.member, "what", e->it.n_resources == 0 ? "" : e->it.resources[0], "number",
                                   (json_int_t)e->grants, "detail", detail));

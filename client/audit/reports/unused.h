@@ -5,7 +5,8 @@
  *   points (use_gaps.h), then in any order: grants, eligibilities, records --> findings as JSON --> text, HTML
  *
  * A finding has the members "finding", "eligibility" (its name, or ""), "grant" (the ID of the newest grant, or ""),
- * "who", "what", "number" (of grants) and "detail". The findings are in this order:
+ * "who", "what", "number" (of grants) and "detail". A finding that still awaits a report also has "final_ms", the time
+ * by which that report arrives. The findings are in this order:
  *
  *   NEVER_USED          proven, because every point in scope has reported; grants come first, active ones on top
  *   NEVER_REQUESTED         an eligibility that no request has needed
@@ -30,6 +31,9 @@ void unused_free(struct unused *unused);
 /* Returns the periods in which uses may have gone unrecorded (use_gaps.h). The result is borrowed. */
 struct use_gaps *unused_gaps(struct unused *unused);
 
+/* Appends the gaps of enforcement points and nodes in the records of a grant to the array `list`. */
+void unused_list_gaps(struct unused *unused, const char *grant_id, const struct use_span *span, json_t *list);
+
 /* Adds an event of any type. The events of one grant, point or eligibility must arrive in revision order. */
 void unused_add_event(struct unused *unused, const struct lapse_event *event);
 /* Like unused_add_event, for a record. A malformed record is ignored. */
@@ -51,8 +55,8 @@ json_t *unused_findings(struct unused *unused, int64_t from_ms, int64_t to_ms);
 json_t *unused_campaign_items(struct unused *unused, const struct lapse_campaign *campaign);
 
 #define UNUSED_DETAIL_SIZE (USE_REASON_SIZE + 96)
-/* Returns whether a grant without recorded use is proven to be unused, and writes an explanation to `detail`. */
-bool unused_is_never(struct use_gaps *gaps, const struct use_span *span, char detail[UNUSED_DETAIL_SIZE]);
+/* Explains a result of use_gaps_evaluate for a grant without recorded use. Returns `detail`. */
+const char *unused_explain(const struct use_knowledge *known, char detail[UNUSED_DETAIL_SIZE]);
 
 /* Adds a section with a table of findings. `total` is the number of all findings, because `findings` may be
  * truncated. */

@@ -25,6 +25,8 @@ bool use_sum_add(json_t *sum, const json_t *event)
 {
     const json_t *use = audit_member(event, "use");
     json_t *points = json_object_get(sum, "points");
+    if (audit_number(use, "count") == 0) /* The record only marks the end of a node's counting. */
+        return false;
     const bool is_first = json_object_get(points, audit_text(use, "point")) == NULL;
     if (is_first)
         json_object_set_new(points, audit_text(use, "point"), json_object());

@@ -441,6 +441,8 @@ static void print_statements(FILE *out, const struct audit_statements_verdict *v
                 "NOT COVERED: sessions without an end record in the log: %" PRIu64
                 ". Such a session is still open, or its proxy crashed\n",
                 v->open);
+    for (uint64_t i = 0; i < v->open && i < AUDIT_STATEMENTS_NAMED; i++)
+        output_escaped(out, "  session %s\n", v->open_ids[i]);
     if (v->elsewhere > 0)
         fprintf(out,
                 "sessions without a line in these files: %" PRIu64
@@ -483,6 +485,16 @@ static lapse_result verify_all(const struct cli *cli, const struct audit_keys *k
     return result;
 }
 
+static json_t *statements_json(const struct audit_statements_verdict *v)
+{
+    json_t *ids = json_array();
+    for (uint64_t i = 0; i < v->open && i < AUDIT_STATEMENTS_NAMED; i++)
+        json_array_append_new(ids, json_string(v->open_ids[i]));
+    return json_pack("{s:I, s:I, s:I, s:o, s:I}", "sessions", (json_int_t)v->sessions, "lines", (json_int_t)v->lines,
+                     "not_covered", (json_int_t)v->open, "not_covered_sessions", ids, "elsewhere",
+                     (json_int_t)v->elsewhere);
+}
+
 static void print_found(const struct cli *cli, const struct found *found)
 {
     const struct audit_statements_verdict *v = &found->statements;
@@ -492,10 +504,7 @@ static void print_found(const struct cli *cli, const struct found *found)
     if (found->has_statements && json == NULL)
         print_statements(cli->out, v);
     else if (found->has_statements)
-        (void)json_object_set_new(json, "statements",
-                                  json_pack("{s:I, s:I, s:I, s:I}", "sessions", (json_int_t)v->sessions, "lines",
-                                            (json_int_t)v->lines, "not_covered", (json_int_t)v->open, "elsewhere",
-                                            (json_int_t)v->elsewhere));
+        (void)json_object_set_new(json, "statements", statements_json(v));
     if (json != NULL)
         output_json_line(cli->out, json);
 }

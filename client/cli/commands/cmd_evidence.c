@@ -48,7 +48,9 @@ static void add_record(void *arg, const struct lapse_audit_record *record, const
             evidence_list_all_sessions(timeline->evidence);
     }
     evidence_add(timeline->evidence, record, event);
-    if (timeline->source.client == NULL && audit_member(event, "grant") == NULL && audit_member(event, "use") == NULL)
+    if (timeline->source.client == NULL
+            ? audit_member(event, "grant") == NULL && audit_member(event, "use") == NULL
+            : audit_equals(event, "type", "EVENT_POINT_ENDED") || audit_equals(event, "type", "EVENT_POINT_FENCED"))
         unused_add_record(timeline->points, record);
 }
 
@@ -73,6 +75,12 @@ static void add_streamed(void *arg, const struct lapse_audit_record *record)
     json_decref(event);
 }
 
+static void add_lost_point(void *arg, const struct lapse_point *point)
+{
+    const struct timeline *timeline = arg;
+    use_gaps_add_lost_point(unused_gaps(timeline->points), point);
+}
+
 static void discard_records(struct timeline *timeline)
 {
     evidence_free(timeline->evidence);
@@ -84,7 +92,7 @@ static void discard_records(struct timeline *timeline)
  * while it delivers records is repeated with the longest timeout. */
 static lapse_result read_unverified(struct timeline *timeline, struct lapse_error *error)
 {
-    static const struct lapse_audit_callbacks callbacks = {add_streamed, NULL};
+    static const struct lapse_audit_callbacks callbacks = {add_streamed, NULL, add_lost_point};
     const struct lapse_evidence_args args = {timeline->grant_id};
     const struct audit_source *source = &timeline->source;
     lapse_result result = lapse_audit_evidence(source->client, &args, source->timeout_ms, &callbacks, timeline, error);
@@ -125,6 +133,14 @@ static bool expects_session_ends(const struct timeline *timeline)
     const bool is_expected = list.n_exposures == 0 && list.time_ms <= until_ms;
     lapse_exposure_list_free(&list);
     return is_expected;
+}
+
+/* Returns whether a grant has just ended, and a node is about to record its last uses. `started_ms` is the boot time at
+ * which the command started to wait, because this machine's clock may differ from the cluster's. */
+static bool expects_last_uses(const struct timeline *timeline, int64_t started_ms)
+{
+    return !timeline->is_stale && timeline->evidence != NULL && clock_boot_ms() < started_ms + REPORT_DELAY_MS &&
+           evidence_awaits_node(timeline->evidence, clock_wall_ms() - REPORT_DELAY_MS);
 }
 
 /* Adds the revisions of lock events. Locks also affect other grants, so a node does not return them with this grant's
@@ -179,7 +195,8 @@ static lapse_result read_cluster(struct timeline *timeline, struct lapse_error *
     struct audit_source *source = &timeline->source;
     struct lapse_audit_head newest = {0};
     lapse_result result = read_unverified(timeline, error);
-    while (lapse_is_ok(result) && expects_session_ends(timeline)) {
+    const int64_t started_ms = clock_boot_ms();
+    while (lapse_is_ok(result) && (expects_session_ends(timeline) || expects_last_uses(timeline, started_ms))) {
         (void)usleep(REPORT_POLL_INTERVAL_US);
         discard_records(timeline);
         result = read_unverified(timeline, error);
@@ -235,34 +252,40 @@ static void add_barrier(struct timeline *timeline)
     lapse_barrier_view_free(&view);
 }
 
-/* Adds the grant's open exposures. The first page suffices, because one open exposure already shows that the evidence
- * is incomplete. */
+/* Adds the grant's open exposures. */
 static lapse_result add_open_exposures(struct timeline *timeline, struct lapse_error *error)
 {
-    const struct lapse_list_exposures_args args = {.selector.grant_id = timeline->grant_id, .page_size = LIMIT_PAGE};
+    char token[1024] = "";
+    const struct lapse_list_exposures_args args = {
+        .selector.grant_id = timeline->grant_id, .page_size = LIMIT_PAGE, .page_token = token};
     struct lapse_exposure_list list;
-    lapse_result result =
-        lapse_list_exposures(timeline->source.client, &args, timeline->source.timeout_ms, &list, error);
-    if (lapse_is_ok(result)) {
-        evidence_set_open_exposures(timeline->evidence, list.exposures, list.n_exposures);
+    lapse_result result;
+    do {
+        result = lapse_list_exposures(timeline->source.client, &args, timeline->source.timeout_ms, &list, error);
+        if (!lapse_is_ok(result))
+            break;
+        /* An empty first page means that no exposure is open. A later one means nothing. */
+        if (list.n_exposures > 0 || *token == '\0')
+            evidence_set_open_exposures(timeline->evidence, list.exposures, list.n_exposures);
+        snprintf(token, sizeof token, "%s", list.next_page_token);
         lapse_exposure_list_free(&list);
-    }
+    } while (*token != '\0');
     /* Only operators and auditors may query a grant that the cluster has dropped. The cluster keeps a grant while an
      * exposure lists it, so a denial means that there is no exposure. */
     return result.code == LAPSE_PERMISSION_DENIED ? lapse_ok() : result;
 }
 
-/* Evaluates whether the grant was used. A caller who may not list enforcement points sees only that no use is on
- * record. */
-static void evaluate_use(struct timeline *timeline, bool is_listed)
+/* Finds the gaps in the grant's records, and evaluates whether it was used. A caller who may not list enforcement
+ * points has received the lost ones with the grant's records, and never sees that a grant was not used. */
+static void evaluate_use(struct timeline *timeline, bool may_list_points)
 {
+    const struct audit_source *source = &timeline->source;
     struct lapse_error error;
-    if (is_listed && !lapse_is_ok(use_source_gaps(timeline->source.client, timeline->source.timeout_ms,
-                                                  evidence_first(timeline->evidence), timeline->points, &error))) {
-        unused_free(timeline->points);
-        timeline->points = unused_new();
-    }
-    evidence_classify_use(timeline->evidence, unused_gaps(timeline->points));
+    if (may_list_points && !lapse_is_ok(use_source_gaps(source->client, source->timeout_ms,
+                                                        evidence_first(timeline->evidence), timeline->points, &error)))
+        evidence_note_unknown_gaps(timeline->evidence, clock_wall_ms(), error.message);
+    else
+        evidence_classify_use(timeline->evidence, unused_gaps(timeline->points));
 }
 
 static int exit_code_of(const json_t *document)
@@ -303,9 +326,10 @@ static int cmd_evidence(struct cli *cli)
                                 .points = unused_new()};
     struct lapse_error error;
     lapse_result result = record_flags_parse(cli, &timeline.source, &error);
-    const bool is_listed = lapse_is_ok(result) && timeline.source.client != NULL && !cli_given(cli, "export") &&
-                           lapse_is_ok(use_source_points(timeline.source.client, timeline.source.timeout_ms,
-                                                         unused_gaps(timeline.points), &error));
+    const bool may_list_points =
+        lapse_is_ok(result) && timeline.source.client != NULL &&
+        use_source_points(timeline.source.client, timeline.source.timeout_ms, unused_gaps(timeline.points), &error)
+                .code != LAPSE_PERMISSION_DENIED;
     if (lapse_is_ok(result))
         result = cli_given(cli, "export") || cli_given(cli, "archive")
                      ? audit_source_read(&timeline.source, add_record, &timeline, &timeline.proof, &error)
@@ -317,7 +341,7 @@ static int cmd_evidence(struct cli *cli)
     if (lapse_is_ok(result) && timeline.source.client != NULL && !timeline.is_stale)
         result = add_open_exposures(&timeline, &error);
     if (lapse_is_ok(result) && evidence_needs_points(timeline.evidence))
-        evaluate_use(&timeline, is_listed);
+        evaluate_use(&timeline, may_list_points);
     int code = lapse_is_ok(result) ? print_evidence(cli, &timeline) : cli_fail_records(&error);
     record_flags_free(&timeline.source);
     evidence_free(timeline.evidence);
@@ -367,7 +391,8 @@ const struct cli_command command_evidence = {
         "unless they have no recorded end, outlived the grant or have another finding. After a successful revocation, "
         "the command waits up to 5 s for the enforcement points to report the ends of the sessions. Checks, "
         "a reverse proxy's connections and short sessions have no record of their own, and the verdict states how many "
-        "uses were only counted.\n\n"
+        "uses were only counted. The verdict also names each enforcement point or node that may have lost records of "
+        "the grant, for example in a crash.\n\n"
         "Auditors and operators may query every grant. Other users may query grants that they requested, are "
         "the subject of or are responsible for, even long after the grants have ended. With --keys, auditors "
         "also read and verify all intervening records, which proves that no record was omitted.\n\n"

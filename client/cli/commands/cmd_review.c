@@ -315,7 +315,9 @@ const struct cli_command command_review = {
                "eligibility that was never requested or whose grants were never used. Next is eligibility that is "
                "dormant or expires soon. The remaining findings are broad or long grants, grants without a ticket, "
                "grants that were renewed back to back, access that is effectively permanent, and roles that are bound "
-               "to wide prefixes. The findings are based on the cluster's current state and the audit log. Requires "
+               "to wide prefixes. The findings are based on the cluster's current state and the audit log. If an "
+               "enforcement point may have admitted a use without a record, the finding names that point, and states "
+               "when the result is final if its report is still due. Requires "
                "the operator or auditor role.",
     .flags = review_flags,
     .examples = review_examples,

@@ -198,6 +198,12 @@ static void read_grant(struct slice bytes, struct audit_end *end)
             end->reason = field.bytes;
         else if (field.number == FIELD_GRANT_DEADLINE_MS)
             end->deadline_ms = (int64_t)field.value;
+        else if (field.number == FIELD_GRANT_RESOURCE)
+            end->resource = field.bytes;
+        else if (field.number == FIELD_GRANT_ACTIVATED_MS)
+            end->activated_ms = (int64_t)field.value;
+        else if (field.number == FIELD_GRANT_ENDED_MS)
+            end->ended_ms = (int64_t)field.value;
         else if (field.number == FIELD_GRANT_TASK_ID)
             end->task = field.bytes;
     }
@@ -228,6 +234,52 @@ void audit_end_read(struct slice event, struct audit_end *end)
         else if (field.number == FIELD_EVENT_BARRIER_ID && field.type == WIRE_VARINT)
             end->barrier = field.value;
     }
+}
+
+void audit_point_end_read(struct slice event, struct audit_point_end *end)
+{
+    const struct slice point = wire_find(event, FIELD_EVENT_POINT).bytes;
+    *end = (struct audit_point_end){.id = wire_find(point, FIELD_POINT_ID).bytes,
+                                    .ended = wire_find(point, FIELD_POINT_ENDED).bytes,
+                                    .instance = wire_find(point, FIELD_POINT_INSTANCE).bytes,
+                                    .point = point};
+    end->reports =
+        (struct use_reporter){.registered_ms = (int64_t)wire_find(point, FIELD_POINT_REGISTERED_MS).value,
+                              .through_ms = (int64_t)wire_find(point, FIELD_POINT_USE_THROUGH_MS).value,
+                              .lost_ms = (int64_t)wire_find(point, FIELD_POINT_USE_LOST_MS).value,
+                              .ended_ms = (int64_t)wire_find(event, FIELD_EVENT_TIME_MS).value,
+                              .fenced_ms = wire_find(point, FIELD_POINT_FENCED).value != 0 ? USE_FENCED_EARLIER : 0,
+                              .lease_ms = (uint32_t)wire_find(point, FIELD_POINT_LEASE_MS).value,
+                              .is_complete = wire_find(point, FIELD_POINT_USE_COMPLETE).value != 0,
+                              .is_synchronizing = wire_find(point, FIELD_POINT_SYNCHRONIZING).value != 0,
+                              .has_left = slice_equal(end->ended, slice_str("LEFT")),
+                              .is_placeholder = slice_equal(end->id, slice_str(POINT_BEFORE_RESTORE))};
+}
+
+bool audit_point_end_guards(const struct audit_point_end *end, struct slice resource)
+{
+    struct wire_reader wire = wire_reader(end->point);
+    struct wire_field field;
+    while (wire_next(&wire, &field))
+        if (field.number == FIELD_POINT_SCOPE && resource_overlaps(field.bytes, resource))
+            return true;
+    return false;
+}
+
+void audit_point_end_write_summary(struct wire_writer *writer, const struct audit_point_end *end, struct slice resource)
+{
+    const struct use_reporter *reports = &end->reports;
+    wire_put_bytes(writer, FIELD_POINT_ID, end->id);
+    wire_put_bytes(writer, FIELD_POINT_INSTANCE, end->instance);
+    wire_put_bytes(writer, FIELD_POINT_SCOPE, resource);
+    wire_put_uint(writer, FIELD_POINT_LEASE_MS, reports->lease_ms);
+    wire_put_uint(writer, FIELD_POINT_REGISTERED_MS, (uint64_t)reports->registered_ms);
+    wire_put_bytes(writer, FIELD_POINT_ENDED, end->ended);
+    wire_put_uint(writer, FIELD_POINT_TERMINATION, wire_find(end->point, FIELD_POINT_TERMINATION).value);
+    wire_put_uint(writer, FIELD_POINT_ABSENT_SINCE_MS, (uint64_t)reports->ended_ms);
+    wire_put_uint(writer, FIELD_POINT_USE_THROUGH_MS, (uint64_t)reports->through_ms);
+    wire_put_uint(writer, FIELD_POINT_USE_LOST_MS, (uint64_t)reports->lost_ms);
+    wire_put_uint(writer, FIELD_POINT_USE_COMPLETE, reports->is_complete);
 }
 
 /* --- Visibility --------------------------------------------------------------------------------------------------- */

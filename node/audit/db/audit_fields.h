@@ -5,6 +5,8 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "base/wire.h"
+#include "proto/grant/use.h"
 
 /* Maximum number of links (ids of related objects) in one record. A RECEIPTS event may refer to as many barriers as it
  * has receipts. */
@@ -40,8 +42,8 @@ lapse_result audit_fields_read(struct slice event, struct audit_fields *fields,
 struct audit_end {
     uint32_t state;            /* The state of the grant. */
     struct slice parent, task; /* Grant ids as strings. */
-    struct slice ended_by, reason;
-    int64_t deadline_ms;
+    struct slice resource, ended_by, reason;
+    int64_t activated_ms, deadline_ms, ended_ms;
     /* The id of the barrier that tracks the points' confirmations of the grant's end, or 0 if no confirmation is
      * needed. */
     uint64_t barrier;
@@ -49,6 +51,18 @@ struct audit_end {
     struct slice bulk_revocation_by, bulk_revocation_reason;
 };
 void audit_end_read(struct slice event, struct audit_end *end);
+
+/* The fields of a POINT_ENDED or POINT_FENCED event that show whether reports are lost. The slices point into it. */
+struct audit_point_end {
+    struct slice id, instance, ended;
+    struct slice point; /* The encoded lapse.v1.Point. */
+    struct use_reporter reports;
+};
+void audit_point_end_read(struct slice event, struct audit_point_end *end);
+bool audit_point_end_guards(const struct audit_point_end *end, struct slice resource);
+/* Writes the fields of a TailResponse.lost_point. They reveal nothing about resources other than `resource`. */
+void audit_point_end_write_summary(struct wire_writer *writer, const struct audit_point_end *end,
+                                   struct slice resource);
 
 /* Whether an event is about a grant of `viewer`, a caller that may read only its own records. A bulk revocation is
  * AUDIT_OTHERS if its filter names another principal. */

@@ -102,6 +102,101 @@ class Use(UseCase):
         )
         self.assertEqual(self.verdicts("killed/"), [("NO_USE_ON_RECORD", unused)])
 
+    def gaps(self, grant, reader="auditor", *flags):
+        """Returns whether the evidence is complete, and the points and causes of its gaps."""
+        done = self.cluster.lapse(reader, "evidence", grant, "--format", "json", *flags, code=None)
+        document = json.loads(done.stdout)
+        self.assertTrue(document["complete"] or done.returncode != 0)
+        return document["complete"], [(gap["point"], gap["cause"]) for gap in document["gaps"]]
+
+    def report(self, *flags):
+        return self.cluster.lapse("auditor", "report", *flags, code=None).stdout
+
+    def reported_gaps(self, grant):
+        incomplete = json.loads(self.report("--format", "json"))["evidence"]["incomplete"]
+        return [(gap["point"], gap["cause"]) for row in incomplete if row["grant"] == grant for gap in row["gaps"]]
+
+    def revoke(self, grant):
+        self.cluster.grants("operator", "Revoke", grant_id=grant, reason="enough", wait=1)
+
+    def test_G9_evidence_names_a_crashed_point_but_not_one_that_was_restarted(self):
+        agent, restarted, elsewhere = self.agent("crash"), self.grant("crash/a"), self.grant("old/elsewhere")
+        self.visit(agent, "/a", 3)
+        agent.stop()
+        agent.start()
+        self.visit(agent, "/a", 3)
+        self.revoke(restarted)
+        agent.stop()
+        agent.start()
+        crashed = self.grant("crash/b")
+        self.visit(agent, "/b", 3)
+        agent.stop(signal.SIGKILL)
+        agent.start()
+        self.visit(agent, "/b", 1)
+        later = self.grant("crash/later")  # The crashed instance is still registered, but cannot have admitted it.
+        self.visit(agent, "/later", 1)
+        for grant in crashed, elsewhere, later:
+            self.revoke(grant)
+        lost = [("crash", "POINT_LOST")]
+        eventually("the point's lease has expired", lambda: self.gaps(crashed) == (False, lost), pause_s=0.2)
+        export, keys = self.dir / "crash.jsonl", self.dir / "crash.keys"
+        keys.write_text(self.cluster.output("auditor", "audit", "keys"))
+        export.write_text(self.cluster.output("auditor", "audit", "export"))
+        for reader in ["auditor"], ["dev1"], ["auditor", "--export", export, "--keys", keys]:
+            self.assertEqual(self.gaps(crashed, *reader), (False, lost), reader)
+            self.assertEqual([self.gaps(grant, *reader) for grant in (restarted, elsewhere)], [(True, [])] * 2, reader)
+            self.assertEqual(self.gaps(later, *reader)[1], [], reader)
+        self.assertEqual([self.reported_gaps(crashed), self.reported_gaps(later)], [lost, []])
+        self.assertRegex(
+            self.report() + self.cluster.lapse("dev1", "evidence", crashed, code=None).stdout,
+            r"(?s)crash crashed or lost its lease.*The evidence is not complete.*crash crashed or lost its lease",
+        )
+        summaries = self.cluster.stub("dev1", "Audit").Evidence(messages("audit").EvidenceRequest(grant_id=crashed))
+        (summary,) = [each.lost_point for each in summaries if each.HasField("lost_point")]
+        self.assertEqual((list(summary.scope), summary.principal), (["crash/b"], ""), "the user sees no other resource")
+
+    def test_G9_a_crashed_node_has_recorded_the_first_use_and_leaves_a_gap_in_the_count(self):
+        used, continued, unused = (self.grant(f"node/{name}") for name in ("used", "continued", "unused"))
+        node = self.cluster.followers()[0]
+        self.assertTrue(self.check_as_enforcer(node, "node/continued"))
+        self.assertTrue(self.check_as_enforcer(node, "node/used"))
+        node.kill()
+        node.start()
+        self.cluster.wait_ready()
+        self.cluster.renew("proxy1", node)
+        self.assertTrue(self.check_as_enforcer(node, "node/continued"))
+        for grant in used, continued, unused:
+            self.revoke(grant)
+        lost = [(f"node {node.id}", "NODE_LOST")]
+        self.assertEqual([self.gaps(continued), self.gaps(continued, "dev1")], [(False, lost)] * 2)
+        self.assertEqual([self.reported_gaps(used), self.gaps(unused)], [lost, (True, [])])
+        self.assertEqual([self.times_used(used), self.times_used(continued)], [1, 2])
+        eventually("only the unused grant is listed", lambda: self.verdicts("node/u") == [("NEVER_USED", unused)])
+
+    def test_a_node_that_stops_without_a_quorum_records_its_uses_after_its_restart(self):
+        grant, (*others, last) = self.grant("node/saved"), self.cluster.nodes
+        for _ in range(3):
+            self.assertTrue(self.check_as_enforcer(last, "node/saved"))
+        for node in *others, last:
+            node.kill(signal.SIGTERM)
+        for node in self.cluster.nodes:
+            node.launch()
+        self.cluster.wait_ready()
+        for name in "proxy1", "operator", "auditor", "dev1", "oncall":
+            for node in self.cluster.nodes:
+                self.cluster.renew(name, node)
+        self.revoke(grant)
+        self.assertEqual((self.gaps(grant), self.times_used(grant)), ((True, []), 3))
+
+    def test_a_review_states_when_a_result_that_awaits_a_report_is_final(self):
+        with Point(self.cluster, "idle", scope=["batch/idle/*"]):
+            grant = self.grant("batch/idle/x")
+            self.revoke(grant)
+            (finding,) = [found for found in self.review("batch/idle/") if found.get("grant") == grant]
+        ended_ms = self.cluster.grants("auditor", "Get", grant_id=grant).grant.ended_ms
+        self.assertRegex(finding["detail"], "idle has not sent its first usage report yet; the result is final by 2")
+        self.assertIn(finding["final_ms"] - ended_ms, range(300_000, 330_000))
+
     def test_tokens_authzen_and_counted_grants_are_uses_and_a_recheck_is_not(self):
         agent = self.agent("old")
         by_token, counted = self.grant("old/api"), self.grant("old/counted", max_uses=2)
@@ -185,6 +280,8 @@ class Use(UseCase):
         self.assertEqual(
             {point: there["count"] for point, there in self.use(grant)["points"].items()}, {f"node {node.id}": 3}
         )
+        self.revoke(grant)
+        self.assertEqual(self.gaps(grant), (True, []))
 
     def test_stopped_node_records_every_check_that_it_allowed(self):
         grant, node = self.grant("batch/stop"), self.cluster.followers()[0]

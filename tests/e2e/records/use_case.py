@@ -47,7 +47,7 @@ rules:
   - name: others
     requesters: ["*"]
     subjects: ["*"]
-    resources: ["web/*", "killed/*", "node/*", "batch/*", "old/*", "family/*", "login/*"]
+    resources: ["web/*", "killed/*", "crash/*", "node/*", "batch/*", "old/*", "family/*", "login/*"]
     delegation: {depth: 1}
 """
 

@@ -41,7 +41,7 @@ class UnusedAccess(UseCase):
         agent = self.agent("shop")
         used, planted = self.grant("shop/a-used"), self.grant("shop/c-unused")
         self.assertIn(
-            "shop has not declared that it reports all use",
+            "shop has not sent its first usage report yet; the result is final by",
             self.use(planted)["summary"],
             "the grant may have been used a moment ago",
         )

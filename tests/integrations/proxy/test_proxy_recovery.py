@@ -3,6 +3,7 @@ proxies on one database, a recreated container, a switchover and a restarted sta
 
 import contextlib
 import functools
+import json
 import os
 import pathlib
 import re
@@ -130,6 +131,23 @@ class RecoveryTest(ProxyCase):
         self.assertEqual(self.server.backends("orders_write"), [])
         self.assertEqual(sorted(self.server.backends("orders_read")), bystanders)
         self.assertEqual(idle.ask("select count(*) from orders where state = 'new'"), "100")
+        self.assert_statements_are_unverified(first, grant)
+
+    def assert_statements_are_unverified(self, crashed, grant):
+        """The evidence names the session of a crashed proxy, and so does a verification that lacks its lines."""
+        lines = [json.loads(line) for line in crashed.statements.read_text().splitlines()]
+        session = next(line["session"] for line in reversed(lines) if line["grant"] == grant)
+        evidence = json.loads(self.cluster.lapse("auditor", "evidence", grant, "--format", "json", code=12).stdout)
+        details = {gap["cause"]: gap["detail"] for gap in evidence["gaps"] if gap["point"] == "first"}
+        self.assertEqual(set(details), {"POINT_LOST", "NO_DIGEST"})
+        self.assertIn(session, details["NO_DIGEST"])
+        export, keys, emptied = (self.cluster.dir / name for name in ("export.jsonl", "keys.json", "emptied.jsonl"))
+        keys.write_text(self.cluster.audit_keys())
+        export.write_text(self.cluster.output("auditor", "audit", "export"))
+        emptied.write_text("")
+        verify = "audit", "verify", export, "--keys", keys, "--statements", emptied, "--output", "json"
+        verdict = json.loads(self.cluster.lapse("auditor", *verify, code=12).stdout)
+        self.assertIn(session, verdict["statements"]["not_covered_sessions"])
 
     def test_G5_the_claims_of_a_sibling_without_a_lease_are_not_evidence(self):
         """Only the proxy is frozen, so its watchdog stays connected and keeps the session."""

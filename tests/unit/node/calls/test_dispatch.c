@@ -41,9 +41,9 @@ WRAP(void, replica_read, (struct replica * replica, struct replica_read *read, i
     read_timeout_ms = timeout_ms;
 }
 
-WRAP(bool, uses_count, (struct uses * uses, struct core_call *call, const struct grant *grant))
+WRAP(enum use_admission, uses_count, (struct uses * uses, struct core_call *call, const struct grant *grant))
 {
-    return true;
+    return USE_ALLOWED;
 }
 
 WRAP(void, denials_count_check,

@@ -117,6 +117,34 @@ Test(use_records, a_point_reports_only_about_its_scope_and_only_for_itself)
     store_free(store);
 }
 
+static struct command node_command(uint64_t count, enum use_counting counting)
+{
+    const struct grant_use use = {.count = count, .first_ms = T0 + 5, .last_ms = T0 + 5, .counting = counting};
+    const struct command command = fixture_record_use(1, (struct use_batch){.sequence = 1}, 1, use);
+    return (struct command){.type = COMMAND_RECORD_USE,
+                            .record_use = {.node = slice_str("node 1"), .batch = command.record_use.batch}};
+}
+
+Test(use_records, only_a_node_marks_its_counting_and_only_from_level_7)
+{
+    struct store *store = store_with_points();
+    const struct grant_use marked = {.count = 1, .counting = USE_COUNTING_STARTED};
+    expect_eq(fixture_apply(store, fixture_record_use(1, (struct use_batch){.sequence = 1}, 1, marked), T0).error.code,
+              LAPSE_INVALID_ARGUMENT);
+    expect_eq(fixture_apply(store, node_command(0, USE_COUNTING_STARTED), T0 + 10).error.code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(fixture_must(store, node_command(2, USE_COUNTING_STARTED), T0 + 10).n_events, 1);
+    expect_eq(fixture_must(store, node_command(0, USE_COUNTING_FINISHED), T0 + 20).n_events, 1);
+    expect_use(store, 2, T0 + 5, T0 + 5);
+    store_free(store);
+
+    struct buf bytes;
+    const struct command command = node_command(1, USE_COUNTING_STARTED);
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(command_encode(&command, &bytes)));
+    expect_eq(level_of_command(buf_slice(&bytes)), LEVEL_SEVENTH);
+    buf_free(&bytes);
+}
+
 Test(use_records, the_use_of_a_dropped_grant_counts_as_lost)
 {
     struct store *store = store_with_points();

@@ -1,7 +1,9 @@
-/* Tests when a grant without a use record is known to be unused, and when that is unknown. */
+/* Tests when a grant without a use record is known to be unused, and when records of a grant may be lost. */
 #include <string.h>
 
+#include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/unused.h"
+#include "proto/grant/use.h"
 #include "tests/unit/unit.h"
 
 #define HOUR 3600000LL
@@ -18,6 +20,8 @@ static struct lapse_point build_point(int64_t through_ms)
                                 .n_scope = 1,
                                 .lease_ms = 3000,
                                 .registered_ms = HOUR,
+                                .ended = "LEASE_EXPIRED",
+                                .state = "",
                                 .use_through_ms = through_ms};
 }
 
@@ -42,7 +46,10 @@ static const struct use_span active = {"db/prod/orders", 10 * HOUR, NOW + HOUR, 
 static void expect_says(struct use_gaps *gaps, struct use_span span, const char *words)
 {
     char detail[UNUSED_DETAIL_SIZE];
-    bool is_never = unused_is_never(gaps, &span, detail);
+    struct use_knowledge known;
+    use_gaps_evaluate(gaps, &span, &known);
+    unused_explain(&known, detail);
+    const bool is_never = known.until_ms != 0;
     expect_not_null(strstr(detail, words), "\"%s\" lacks \"%s\"", detail, words);
     expect_eq(is_never, strncmp(words, "never used", 10) == 0, "%s", detail);
     use_gaps_free(gaps);
@@ -65,7 +72,9 @@ Test(use_gaps, never_used_requires_a_report_from_each_point_until_the_grant_ends
 Test(use_gaps, a_point_that_does_not_report_all_use_provides_no_usage_data)
 {
     expect_says(gaps_with(build_point(0), 0), expired, "edge-1 has not declared that it reports all use");
-    expect_says(gaps_with(build_point(0), 12 * HOUR), active, "edge-1 has not declared that it reports all use");
+    struct lapse_point left = build_point(0);
+    left.ended = "LEFT";
+    expect_says(gaps_with(left, 12 * HOUR), active, "edge-1 has not declared that it reports all use");
     expect_says(gaps_with(build_point(0), 9 * HOUR), expired, "never used");
     expect_says(gaps_with(build_point(NOW), 0), (struct use_span){"lapse/roles/auditor", HOUR, 2 * HOUR, 2 * HOUR},
                 "use of a Lapse role");
@@ -91,4 +100,76 @@ Test(use_gaps, nothing_is_known_of_the_time_before_a_restore_or_the_oldest_recor
     use_gaps_listed(forgetful, 11 * HOUR, NOW);
     expect_says(forgetful, expired, "oldest record");
     expect_says(use_gaps_new(), expired, "list of enforcement points is incomplete");
+}
+
+Test(use_gaps, a_result_that_awaits_a_report_has_the_time_of_that_report)
+{
+    const struct use_span recent = {"db/prod/orders", 10 * HOUR, NOW - 60000, NOW - 60000};
+    struct use_gaps *waiting = gaps_with(build_point(NOW - 120000), 0);
+    struct use_gaps *late = gaps_with(build_point(15 * HOUR), 0), *lost = gaps_with(build_point(NOW - 120000), NOW);
+    struct use_knowledge known;
+    use_gaps_evaluate(waiting, &recent, &known);
+    expect_eq(known.final_ms, recent.ended_ms + 305000);
+    use_gaps_evaluate(late, &expired, &known);
+    expect_eq(known.final_ms, 0, "the report is overdue");
+    use_gaps_evaluate(lost, &recent, &known);
+    expect_eq(known.final_ms, 0, "the report never arrives");
+    expect_says(waiting, recent, "the result is final by");
+    use_gaps_free(late);
+    use_gaps_free(lost);
+}
+
+/* Frees `gaps`. `cause` is "" if the grant must have no gap. */
+static void expect_gap(struct use_gaps *gaps, struct use_span span, const char *cause)
+{
+    json_t *list = json_array();
+    use_gaps_list(gaps, &span, list);
+    expect_eq(json_array_size(list), *cause == '\0' ? 0u : 1u);
+    expect_str_eq(audit_text(json_array_get(list, 0), "cause"), cause);
+    json_decref(list);
+    use_gaps_free(gaps);
+}
+
+Test(use_gaps, a_lost_point_is_a_gap_unless_it_has_reported_after_the_grants_end)
+{
+    struct use_span elsewhere = expired;
+    elsewhere.resource = "web/shop";
+    expect_gap(gaps_with(build_point(12 * HOUR), 13 * HOUR), expired, "POINT_LOST");
+    expect_gap(gaps_with(build_point(12 * HOUR), 13 * HOUR), active, "POINT_LOST");
+    expect_gap(gaps_with(build_point(0), 13 * HOUR), expired, "POINT_LOST");
+    expect_gap(gaps_with(build_point(20 * HOUR + 2999), 21 * HOUR), expired, "POINT_LOST");
+    expect_gap(gaps_with(build_point(20 * HOUR + 3000), 21 * HOUR), expired, "");
+    expect_gap(gaps_with(build_point(0), 21 * HOUR), expired, "");
+    expect_gap(gaps_with(build_point(8 * HOUR), 9 * HOUR), expired, "");
+    expect_gap(gaps_with(build_point(12 * HOUR), 13 * HOUR), elsewhere, "");
+    expect_gap(gaps_with(build_point(12 * HOUR), 0), expired, "");
+}
+
+Test(use_gaps, each_way_to_lose_records_has_its_cause)
+{
+    struct lapse_point point[8];
+    for (size_t i = 0; i < 8; i++)
+        point[i] = build_point(12 * HOUR);
+    point[0].use_complete = true;
+    expect_gap(gaps_with(point[0], 13 * HOUR), expired, "");
+    point[1].synchronizing = true;
+    expect_gap(gaps_with(point[1], 13 * HOUR), expired, "");
+    point[2].ended = "LEFT"; /* The cluster has rejected the last batch, for example because its disks were full. */
+    expect_gap(gaps_with(point[2], 13 * HOUR), expired, "POINT_LOST");
+    point[3].use_lost_ms = 11 * HOUR;
+    expect_gap(gaps_with(point[3], 0), expired, "RECORDS_DROPPED");
+    point[4].fenced = true; /* Without a record of that, it has happened before the grant's request. */
+    expect_gap(gaps_with(point[4], 0), expired, "");
+    struct use_gaps *fenced = gaps_with(point[4], 0);
+    use_gaps_add_event(
+        fenced, &(struct lapse_event){.type = LAPSE_EVENT_POINT_FENCED, .time_ms = 13 * HOUR, .point = point[4]});
+    expect_gap(fenced, expired, USE_GAP_OVERDUE);
+    point[5].last_contact_ms = NOW - 4000;
+    expect_gap(gaps_with(point[5], 0), expired, USE_GAP_OVERDUE);
+    point[6].last_contact_ms = NOW - 1000;
+    expect_gap(gaps_with(point[6], 0), expired, "");
+    point[7].id = POINT_BEFORE_RESTORE;
+    expect_gap(gaps_with(point[7], 13 * HOUR), expired, "");
+    point[7].registered_ms = 12 * HOUR;
+    expect_gap(gaps_with(point[7], 13 * HOUR), expired, "RESTORED");
 }
