@@ -252,6 +252,18 @@ describe >before
 describe | diff before -
 END
 
+  say "an upgrade changes nothing until the proxy's file and its server are ready"
+  on_old <<END
+describe >before
+! $documented -o Dir::Etc::SourceParts=/nonexistent >refused 2>&1 || exit 1
+cat refused
+describe | diff before -
+grep -E '^ +session-roles = no' refused | tr -d '\r' >remedy
+sed -i '/^\[database orders\]\$/r remedy' /etc/lapse/proxy.conf
+sql "\$(grep -oE 'REVOKE TEMPORARY .* FROM PUBLIC' refused)"
+enforces
+END
+
   for command in "$documented -o Dir::Etc::SourceParts=/nonexistent" "apt-get upgrade $answers" \
     "apt full-upgrade $answers --autoremove --no-install-recommends" "apt-get install $answers lapse-server"; do
     say "all services run after \"$command\", and after a rollback"
