@@ -17,13 +17,18 @@ x-service: &service
   tmpfs: [/tmp]
   restart: on-failure
   depends_on:
-    setup: {condition: service_completed_successfully}
+    setup: { condition: service_completed_successfully }
 
 x-build: &build
   context: ../..
   dockerfile: dist/containers/Containerfile
   args:
     BASE_IMAGE: ${BASE_IMAGE:-docker.io/library/debian:12-slim}
+
+# With yes, each connection has its own database role, which requires PostgreSQL 16 or later. With no, the users of an
+# action share its role, and can see and terminate each other's sessions.
+x-roles: &roles
+  SESSION_ROLES: "${SESSION_ROLES:-yes}"
 
 x-node: &node
   LAPSED_DATA_DIR: /var/lib/lapse/node
@@ -39,8 +44,9 @@ services:
   setup:
     <<: *service
     image: localhost/lapse-demo
-    build: {<<: *build, target: demo}
+    build: { <<: *build, target: demo }
     command: [create-cluster]
+    environment: { <<: *roles }
     restart: "no"
     depends_on: {}
     volumes:
@@ -58,20 +64,20 @@ services:
   node1:
     <<: *service
     image: localhost/lapse-node
-    build: {<<: *build, target: node}
-    environment: {<<: *node, LAPSED_NODE_ID: "1"}
+    build: { <<: *build, target: node }
+    environment: { <<: *node, LAPSED_NODE_ID: "1" }
     volumes: ["node1-keys:/etc/lapse:ro", "node1-data:/var/lib/lapse"]
 
   node2:
     <<: *service
     image: localhost/lapse-node
-    environment: {<<: *node, LAPSED_NODE_ID: "2"}
+    environment: { <<: *node, LAPSED_NODE_ID: "2" }
     volumes: ["node2-keys:/etc/lapse:ro", "node2-data:/var/lib/lapse"]
 
   node3:
     <<: *service
     image: localhost/lapse-node
-    environment: {<<: *node, LAPSED_NODE_ID: "3"}
+    environment: { <<: *node, LAPSED_NODE_ID: "3" }
     volumes: ["node3-keys:/etc/lapse:ro", "node3-data:/var/lib/lapse"]
 
   # Has lapse, psql and a profile for each user.
@@ -89,16 +95,17 @@ services:
       dockerfile: Containerfile
       args:
         POSTGRES_IMAGE: ${POSTGRES_IMAGE:-docker.io/library/postgres:17}
+    environment: { <<: *roles }
     volumes: ["postgres-data:/var/lib/postgresql/data", "postgres-socket:/run/postgresql"]
 
   proxy:
     <<: *service
     image: localhost/lapse
-    build: {<<: *build, target: enforcement}
+    build: { <<: *build, target: enforcement }
     command: [proxy, --config, /etc/lapse/proxy.conf]
     depends_on:
-      setup: {condition: service_completed_successfully}
-      postgres: {condition: service_started}
+      setup: { condition: service_completed_successfully }
+      postgres: { condition: service_started }
     ports: ["127.0.0.1:6432:6432"]
     volumes: ["proxy-keys:/etc/lapse:ro", "proxy-state:/var/lib/lapse", "postgres-socket:/run/postgresql"]
 

@@ -153,6 +153,9 @@ class ProxyAccess(Access):
             return False
         self.pids.append(psql.pid)
         with contextlib.suppress(BrokenPipeError):
+            if self.deployment.has_session_roles and len(self.point.siblings) > 1:
+                # The proxy must hand this object over before it can drop the session's role.
+                psql.send("SET ROLE NONE; SELECT lo_create(0)")
             # With this setting, the statement continues after the proxy has been killed.
             psql.send("SET client_connection_check_interval = 0; SELECT pg_sleep(3600)")
         query = "SELECT 1 FROM pg_stat_activity WHERE pid = %s AND query NOT LIKE '%%pg_sleep%%'"

@@ -21,6 +21,7 @@ from tests.chaos.databases import Database, ReplicatedDatabase
 from tests.integrations.mcp import peers
 from tests.integrations.mcp.gateway import Gateway
 from tests.support import network
+from tests.integrations.common.postgres import major_version
 from tests.integrations.proxy.database_proxy import RESOURCE, SCHEMA, Proxy
 from tests.support.harness import LAPSE, Cluster, free_ports, principal
 from tests.support.proxies import Process, shipped, write_nginx
@@ -90,6 +91,7 @@ class Deployment:
 
     lease_ms = 3000
     agent_names = "web1", "web2"
+    has_session_roles = False
 
     def __init__(self):
         self.network = network.Network(3)
@@ -230,14 +232,27 @@ action = read
 class FullDeployment(Deployment):
     """Adds what the routine operations (operations.py) require: two standbys, three containers and two pods."""
 
+    def __init__(self, has_session_roles=False):
+        """`has_session_roles` applies to the two proxies of the primary."""
+        self.has_session_roles = has_session_roles
+        super().__init__()
+
     def create_database(self):
         return ReplicatedDatabase(self.cluster.pki)
 
     def describe_servers(self):
         addresses = ",".join(f"{network.BRIDGE}:{server.port}" for server in self.database.servers[:2])
-        return {"server": addresses, "ca_file": self.cluster.pki.dir / "ca.pem"}
+        session_roles = "yes" if self.has_session_roles else "no"
+        return {"server": addresses, "ca_file": self.cluster.pki.dir / "ca.pem", "session-roles": session_roles}
 
     def create_points(self):
+        if self.has_session_roles:
+            self.sql(
+                "ALTER ROLE orders_read NOLOGIN; ALTER ROLE orders_write NOLOGIN; ALTER ROLE lapse_proxy CREATEROLE"
+            )
+            self.sql("ALTER ROLE orders_read SET work_mem = '5MB'")
+            if major_version() >= 16:
+                self.sql("GRANT orders_read, orders_write TO lapse_proxy WITH ADMIN TRUE, INHERIT FALSE, SET FALSE")
         points = super().create_points()
         self.sibling_proxy = self.create_proxy("pg-sibling", **self.describe_servers())
         self.proxy.siblings = self.sibling_proxy.siblings = [self.proxy, self.sibling_proxy]

@@ -7,6 +7,7 @@ import random
 import time
 
 from tests.chaos import combined
+from tests.chaos.deployment import FullDeployment
 from tests.chaos.run import Aborted, Run
 from tests.chaos.workload import Visit, visit_during_operation, visit_randomly
 from tests.support import sandbox
@@ -150,7 +151,7 @@ def play_campaign(run, options):
 
 def main(options):
     print(f"seed {options.seed}, {options.seconds} seconds")
-    run = Run(combined.DefaultTimingDeployment() if options.combined else None)
+    run = Run(combined.DefaultTimingDeployment() if options.combined else FullDeployment(options.seed % 2 == 1))
     try:
         play_campaign(run, options)
     except Aborted:

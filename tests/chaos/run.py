@@ -90,6 +90,7 @@ class Run:
         with self.timeline.span("observed", "recovery"):
             self.join([self.spawn(self.wait_recovered, point) for point in self.deployment.points])
             self.join([self.spawn(self.wait_resolved)])
+            self.join([self.spawn(self.wait_roles_dropped)])
             self.join([self.spawn(self.check_history)])
 
     def wait_recovered(self, point):
@@ -104,6 +105,18 @@ class Run:
             return (command.result == "OK" or point.kind == "check-only") and self.wait_audited([access])
 
         eventually(f"{point} admits a session, terminates it and reports it", attempt)
+
+    def wait_roles_dropped(self):
+        """Waits until the users' closed sessions have left no role. A crash during a login can leave one with LOGIN,
+        which must expire within a minute."""
+        query = (
+            "SELECT rolname FROM pg_roles WHERE rolname ~ '^lapse_session_[0-9]+_(?!0{16})'"
+            " AND oid NOT IN (SELECT usesysid FROM pg_stat_activity WHERE usesysid IS NOT NULL)"
+            " AND (rolcanlogin AND rolvaliduntil < now() + '1 min') IS NOT TRUE"
+        )
+        if self.deployment.has_session_roles:
+            eventually("the unused session roles are dropped", lambda: not self.deployment.sql(query))
+            self.oracles.count("rounds with session roles")
 
     def wait_resolved(self):
         """Waits until no exposure is open. The test attests only that deleted pods are gone, so all other points must

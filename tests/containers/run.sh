@@ -26,4 +26,4 @@ run_step "$log" "Building the image lapse-demo" images_build demo localhost/laps
 # Each file has its own network namespace, so Podman does not change the machine's firewall, and the documented ports are free.
 unset LAPSE_NETWORK
 [ $# -gt 0 ] || set -- "$root"/tests/containers/test_*.py
-BASE_IMAGE=$base_image POSTGRES_IMAGE=$postgres_image run_pytest "$@"
+BASE_IMAGE=$base_image POSTGRES_IMAGE=$postgres_image SESSION_ROLES=no run_pytest "$@"

@@ -103,7 +103,7 @@ class Sidecars(unittest.TestCase):
         server.sql("CREATE DATABASE orders")
         server.sql(
             "CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; "
-            "GRANT pg_signal_backend TO lapse_proxy"
+            "GRANT pg_signal_backend TO lapse_proxy; REVOKE TEMPORARY ON DATABASE orders FROM PUBLIC"
         )
         port = free_ports(1)[0]
         changes = {
@@ -111,6 +111,7 @@ class Sidecars(unittest.TestCase):
             "db1.example.com:6432": f"127.0.0.1:{port}",
             "5432": str(server.port),
             "role.write = orders_write": "",
+            "session-roles = yes": "session-roles = no",
         }
 
         def working():

@@ -36,7 +36,7 @@ POINTS = {
     "agent": "scope = db/*\ntermination = none\n[http]\nlisten = 127.0.0.1:{port}\n",
     "mcp": "[server]\nname = tools\nurl = http://127.0.0.1:1/mcp\n[agents]\nlisten = http://127.0.0.1:{port}\n",
     "proxy": "[proxy]\nlisten = 127.0.0.1:{port}\n[database shop]\nresource = sql/shop\nserver = "
-    "unix:/nonexistent/.s.PGSQL.5432\ndatabase = shop\nrole.read = reader\n",
+    "unix:/nonexistent/.s.PGSQL.5432\ndatabase = shop\nsession-roles = no\nrole.read = reader\n",
 }
 PROBE_SETTINGS = (
     "[log]\nlevel = debug\n[target web]\nkind = http\nresource = web/probe\naction = read\n"

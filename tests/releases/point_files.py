@@ -80,7 +80,7 @@ POINTS = {
         (
             f"[proxy]\nlisten = 127.0.0.1:{{port}}\n[database orders]\nresource = db/orders\ndatabase = postgres\n"
             f"server = unix:{POSTGRES}/.s.PGSQL.{POSTGRES_PORT}\n"
-            "role.read = orders_read\nstatements = {state}.jsonl\n"
+            "session-roles = no\nrole.read = orders_read\nstatements = {state}.jsonl\n"
         ),
     ),
     "mcp-command": ("mcp", "mcp/command/*", "[server]\nname = command\n[agents]\nlisten = http://127.0.0.1:{port}\n"),
@@ -96,6 +96,7 @@ POINTS = {
 SCHEMA = """
 CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
 CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
+REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC;
 """
 # Opens a session as pam_lapse does, prints the agent's response, and keeps running.
 PAM_SESSION = """

@@ -23,6 +23,13 @@
 #define LIMIT_PROXY_SLOW_CONNECT_MS (600 * 1000)
 /* Timeout for a statement after such a login. */
 #define LIMIT_PROXY_SLOW_STATEMENT_MS 60000
+/* Maximum stored size of the settings of an action's role that are passed on to session roles. */
+#define LIMIT_ROLE_SETTINGS_BYTES (8u * 1024)
+/* Maximum number of objects that the proxy takes from an unused session role. One transaction locks all of them. */
+#define LIMIT_SESSION_ROLE_OBJECTS 1000u
+/* Number of one user's unused session roles with objects, at which the proxy rejects that user's logins for the action.
+ * From PostgreSQL 16, each role slows down the control role's statements. */
+#define LIMIT_SESSION_ROLES_LEFT 32u
 /* Time after which a session yields the loop to other users, at the end of its current message or line. */
 #define LIMIT_PROXY_SLICE_US 500
 /* Time that all sessions together get in one iteration of the loop for new input, and again for deferred work. */

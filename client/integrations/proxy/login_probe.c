@@ -24,7 +24,7 @@ struct login_probe {
     _Atomic(enum probe_state) state;
     struct proxy_database database;
     struct probe_result found, last;
-    bool is_requested;
+    _Atomic(bool) is_requested;
     int64_t due_ms;
 };
 
@@ -61,6 +61,8 @@ static void probe_roles(struct worker_job *job)
             cstr_append(probe->found.problem, sizeof probe->found.problem, "cannot log in as %s: %s", login.role,
                         error.message);
         PQfinish(connection);
+        if (database->has_session_roles)
+            shared_role_request_cleanup(database, login.role);
     }
     if (n_failed > 0)
         probe->found.service = n_failed == database->n_roles ? POINT_SERVES_NOTHING : POINT_SERVES_PARTLY;

@@ -10,6 +10,9 @@
 #include "client/integrations/proxy/server.h"
 
 #define PG_SERVERS_MAX 8
+/* Interval between the checks of a standby's replay. */
+#define PG_SERVERS_REPLAY_CHECK_MS 200
+#define PG_LSN_SIZE sizeof "FFFFFFFF/FFFFFFFF"
 
 struct pg_server {
     PGconn *connection;                    /* NULL if the connection is lost or was never opened. */
@@ -24,9 +27,14 @@ struct pg_server {
     bool keeps_locks; /* The connection holds the locks that a termination needs (pg_locks.h) in an open transaction. */
     /* Another session waits for the open transaction. The connection is closed when a new one has the same locks. */
     bool needs_new_connection;
-    bool restarted;       /* Set when a restart is detected. The caller clears it. */
-    uint32_t n;           /* Number of sessions on this server, which the caller maintains. */
-    PGconn *reconnecting; /* Reconnection attempt in progress, or NULL. */
+    /* A standby's replay position at the last check, or "" if it had nothing to replay, and the time of that check. */
+    char replay_lsn[PG_LSN_SIZE];
+    int64_t replay_checked_ms;
+    char yielded_lsn[PG_LSN_SIZE]; /* The position of the last stall for which the connection was replaced. */
+    bool has_snapshot;             /* The last statement's snapshot may remain. */
+    bool restarted;                /* Set when a restart is detected. The caller clears it. */
+    uint32_t n;                    /* Number of sessions on this server, which the caller maintains. */
+    PGconn *reconnecting;          /* Reconnection attempt in progress, or NULL. */
     PostgresPollingStatusType step;
     int64_t lost_ms, again_ms;        /* When the connection was lost, and when `reconnecting` times out. */
     int64_t blocked_ms;               /* Since when the connection has been blocked, or 0. */
@@ -50,6 +58,12 @@ void pg_servers_refresh_current(struct pg_servers *pg_servers);
  * machine would delay terminations on other servers. Servers without sessions are dropped. Returns true if it must be
  * called again soon. */
 bool pg_servers_reconnect(struct pg_servers *pg_servers);
+
+/* Sets `needs_new_connection` for each standby whose replay has stalled, because the replay may be waiting for the open
+ * transaction. Call it every PG_SERVERS_REPLAY_CHECK_MS while it returns true, which means that there is a standby. */
+bool pg_servers_check_replay(struct pg_servers *pg_servers);
+/* Releases the snapshots that would conflict with the replay of a standby. Call it before a pause. */
+void pg_servers_release_snapshots(struct pg_servers *pg_servers);
 
 /* Receives the space-separated PIDs of the backends that hold or await an exclusive lock on a system catalog. Returns
  * true if it will terminate one of them. */

@@ -109,6 +109,14 @@ static void step_scans(struct proxy *proxy)
     lapse_guard_scan_complete(proxy->point.guard);
 }
 
+static void start_check(const struct proxy *proxy)
+{
+    struct login_probe *probes[LIMIT_PROXY_DATABASES];
+    for (uint32_t i = 0; i < LIMIT_PROXY_DATABASES; i++)
+        probes[i] = proxy->host.upstreams[i].login_probe;
+    proxy_check_async(config_of(proxy), probes, proxy->host.upstreams[0].workers);
+}
+
 /* Checks the servers' settings once, when each watchdog has reached its server. */
 static void check_when_ready(struct proxy *proxy)
 {
@@ -119,7 +127,14 @@ static void check_when_ready(struct proxy *proxy)
     if (!all)
         return;
     proxy->has_checked = true;
-    proxy_check_async(config_of(proxy), proxy->host.upstreams[0].workers);
+    start_check(proxy);
+}
+
+/* Removes what sessions have left on the roles if they ended while no proxy ran, or while the server was down. */
+static void clean_up_roles(const struct proxy_database *database)
+{
+    for (uint32_t i = 0; i < database->n_roles; i++)
+        shared_role_request_cleanup(database, database->roles[i].name);
 }
 
 static void on_watchdog(uv_poll_t *poll, int status, int events)
@@ -138,12 +153,14 @@ static void on_watchdog(uv_poll_t *poll, int status, int events)
     check_when_ready(proxy);
     if (!changed)
         return;
-    if (watchdog_is_ready(watchdog, &problem))
+    if (watchdog_is_ready(watchdog, &problem)) {
+        clean_up_roles(&config_of(proxy)->databases[i]);
         log_info("ready to terminate sessions on the database server",
                  LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("unmanaged_standbys", problem));
-    else
+    } else {
         log_warn("cannot terminate sessions on the database server; rejecting new connections",
                  LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("error", problem));
+    }
 }
 
 /* Sends the watchdogs all orders of this loop iteration at once. A stopping proxy does not wait for a dead watchdog,
@@ -246,7 +263,7 @@ static lapse_result reload_config(struct enforcement_point *point, struct buf *c
         proxy_config_apply_live(&fresh->config, proxy->registered, loaded, changed, held);
         proxy_settings_unref(old);
         log_setup(fresh->config.point.log_level, fresh->config.point.log_format, STDERR_FILENO);
-        proxy_check_async(&fresh->config, proxy->host.upstreams[0].workers);
+        start_check(proxy);
         for (uint32_t i = 0; i < fresh->config.n_databases; i++)
             scanner_update(proxy->scanners[i],
                            (struct standing_target){&fresh->config.databases[i], &fresh->config.point});

@@ -15,6 +15,7 @@
 
 #include "base/worker_pool.h"
 #include "client/integrations/proxy/config.h"
+#include "client/integrations/proxy/login_probe.h"
 #include "client/integrations/proxy/standing_scanner.h"
 
 /* Runs until it is stopped. SIGTERM waits for sessions to close, and SIGINT terminates them. SIGHUP reloads `file`.
@@ -27,8 +28,9 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
  * that a role cannot read may be intended, so it only sets `*has_unreadable_tables`. */
 typedef void (*proxy_fault_cb)(void *arg, const char *database, const char *fault);
 uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, void *arg, bool *has_unreadable_tables);
-/* Checks the roles on a worker while the proxy runs, and logs the faults. It uses one connection, and copies
- * `config`. */
-void proxy_check_async(const struct proxy_config *config, struct worker_pool *pool);
+/* Checks the roles on a worker while the proxy runs, and logs the faults. It uses one connection, and copies `config`.
+ * If a database would reject sessions, it requests its entry of `probes`, which must outlive the pool's jobs. */
+void proxy_check_async(const struct proxy_config *config, struct login_probe *const probes[LIMIT_PROXY_DATABASES],
+                       struct worker_pool *pool);
 
 #endif

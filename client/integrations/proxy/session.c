@@ -85,8 +85,10 @@ void session_release_access(struct proxy_session *session, const char *record, c
 {
     struct lapse_guard_session *access = session->access;
     session->access = NULL;
-    if (access != NULL)
-        lapse_guard_session_close(access, &(struct lapse_guard_session_result){.record = record, .failure = failure});
+    if (access == NULL)
+        return;
+    lapse_guard_session_close(access, &(struct lapse_guard_session_result){.record = record, .failure = failure});
+    shared_role_request_cleanup(session->database, session->role->name);
 }
 
 /* --- The client's connection -------------------------------------------------------------------------------------- */

@@ -66,6 +66,7 @@ static lapse_result log_in(struct proxy_session *session)
             *at = '?';
     const struct server_login login = {.role = session->role->name,
                                        .application = application,
+                                       .user = *session->requester == '\0' ? session->subject : session->requester,
                                        .startup_settings = session->startup_settings,
                                        .for_people = true,
                                        .abort_ms = &session->abort_ms};

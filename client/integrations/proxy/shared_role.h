@@ -5,8 +5,9 @@
  *     ^          | yes, or the login failed because of one
  *     '-- wait until a thread has reset the settings (logged in as the role) and logged a warning
  *
- * Only the settings of the server, the database (ALTER DATABASE ... SET) and the proxy's file therefore apply. A
- * session role (session_role.h) is new and inherits no settings, so it needs no reset.
+ * Only the settings of the server, the database (ALTER DATABASE ... SET) and the proxy's file therefore apply. A reset
+ * also follows each session, because the proxy of a standby cannot change the role. With session roles
+ * (session_role.h), no login needs a reset, and the thread drops the unused roles instead.
  *
  * A setting can make each login take minutes, and closing the connection does not stop that work. A role therefore has
  * at most one reset at a time, which outlasts the login that has started it. Further logins wait without connecting.
@@ -24,7 +25,8 @@ struct shared_role_session {
     char log_id[32]; /* The session's ID in the server's log (%c in log_line_prefix), which a user cannot change. */
 };
 
-/* Like server_connect, for a user's session. Waits at most `reset_timeout_ms` for each reset. After a failure, sets
+/* Like server_connect, for a user's session. Waits at most `reset_timeout_ms` for each reset. Returns
+ * FAILED_PRECONDITION with the repair if the role has an unsafe privilege (role_privileges.h). After a failure, sets
  * `*connection` to NULL, or to a connection whose backend may still be running (server_is_busy). */
 lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,
                                 int64_t reset_timeout_ms, PGconn **connection, struct shared_role_session *session,
@@ -33,8 +35,11 @@ lapse_result shared_role_log_in(const struct proxy_database *database, const str
  * reset them. `login->may_be_slow` applies only if the role has settings. */
 lapse_result shared_role_connect(const struct proxy_database *database, const struct server_login *login,
                                  PGconn **connection, struct lapse_error *error) LAPSE_MUST_USE;
-/* Aborts the connections of shared_role_connect and all resets, including later ones, and waits until no reset is
- * running. Call it before the process exits. */
+/* Starts to remove what closed connections of `role` have left: its settings, or its unused session roles. Does not
+ * block. Copies `database`. */
+void shared_role_request_cleanup(const struct proxy_database *database, const char *role);
+/* Gives the connections of shared_role_connect and the requested resets a moment to finish, aborts them and all later
+ * ones, and waits until no reset is running. Call it before the process exits. */
 void shared_role_stop(void);
 
 #endif

@@ -1,5 +1,6 @@
 CREATE TABLE orders AS SELECT id, 'new'::text AS state FROM generate_series(4701, 4720) id;
 REVOKE CREATE ON SCHEMA public FROM PUBLIC;
+REVOKE TEMPORARY ON DATABASE orders FROM PUBLIC;
 
 CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
 GRANT SELECT ON orders TO orders_read;

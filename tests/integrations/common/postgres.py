@@ -280,7 +280,7 @@ class Postgres:
     def backends(self, user):
         """Returns the backend PIDs of this user's connections, as the server lists them. It omits the short connections
         that a proxy opens as the user for its own queries, because they can occur at any time."""
-        own = "application_name ~ '^lapse proxy: (scan|readiness|rollback|settings)$'"
+        own = "application_name ~ '^lapse proxy: (scan|readiness|rollback|settings|unused roles)$'"
         pids = self.sql(f"SELECT pid FROM pg_stat_activity WHERE usename = '{user}' AND NOT {own}")
         return [int(pid) for pid in pids.split()]
 

@@ -20,8 +20,9 @@ LAPSE_POSTGRES_BIN=$(dirname "$(realpath "$(command -v postgres)")")
 export LAPSE_POSTGRES_BIN LAPSE_BUILD=$build
 
 # The tutorial's test is omitted, because it follows the instructions for Debian's packages.
-[ $# -gt 0 ] || set -- postgres_setups connect drivers proxy proxy_attacks proxy_proof proxy_outage proxy_recovery \
-  proxy_locks proxy_session_roles proxy_settings proxy_statements standing.OnPostgresql probe_databases.BehindTheProxy
+[ $# -gt 0 ] || set -- postgres_setups plan connect drivers proxy proxy_attacks proxy_proof proxy_outage proxy_recovery \
+  proxy_locks proxy_session_roles proxy_settings proxy_statements upgrade_check \
+  standing.OnPostgresql probe_databases.BehindTheProxy
 failed=()
 for name in "$@"; do
   IFS=. read -r file class <<<"$name"

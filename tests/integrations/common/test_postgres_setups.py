@@ -245,7 +245,7 @@ class Setups(ProxyCase):
             self.assertEqual(done.returncode, 0, done.stderr)
 
         def assert_fixable(check, n_statements):
-            statements = re.findall(r"(?m): ((?:REVOKE|ALTER) .*)$", check()[1])
+            statements = set(re.findall(r"(?m): ((?:REVOKE|ALTER) .*)$", check()[1]))
             self.assertEqual(len(statements), n_statements, statements)
             as_admin("; ".join(statements))
             self.assertEqual(check()[0], 0, check()[1])
@@ -256,7 +256,7 @@ class Setups(ProxyCase):
             "CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend TO lapse_proxy"
         )
         assert_fixable(
-            lambda: self.check(Proxy(self, "managed", server=f"unix:{managed.socket}", database="orders")), 3
+            lambda: self.check(Proxy(self, "managed", server=f"unix:{managed.socket}", database="orders")), 2
         )
 
     def test_a_bypass_route_is_closed_only_if_every_address_rejects_the_prober(self):

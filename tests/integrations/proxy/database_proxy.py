@@ -21,6 +21,8 @@ SCHEMA = """
 CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
 CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE orders_write LOGIN VALID UNTIL '1970-01-01';
 CREATE ROLE other LOGIN;
+REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC;
+GRANT TEMPORARY ON DATABASE postgres TO orders_read, orders_write, other;
 CREATE TABLE orders (id int PRIMARY KEY, state text);
 INSERT INTO orders SELECT n, 'new' FROM generate_series(1, 100) n;
 GRANT SELECT ON orders TO orders_read, orders_write; GRANT UPDATE ON orders TO orders_write;
@@ -54,6 +56,7 @@ class Proxy(Process):
             "resource": RESOURCE,
             "server": f"unix:{self.server.socket}",
             "database": "postgres",
+            "session-roles": "no",
             "role.read": "orders_read",
             "role.write": "orders_write",
             "statements": self.statements,

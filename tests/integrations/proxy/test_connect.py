@@ -91,7 +91,7 @@ class Connect(unittest.TestCase):
         cls.server = cls.enterClassContext(postgres.Postgres())
         cls.server.sql(
             "CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, "
-            "pg_read_all_stats TO lapse_proxy"
+            "pg_read_all_stats TO lapse_proxy; REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC"
         )
         cls.server.sql(f'CREATE DATABASE "{RESOURCE}"')
         cls.proxy = Proxy(cls.cluster, cls.server)
@@ -172,7 +172,7 @@ class Connect(unittest.TestCase):
             f"ca-file = {ca_file}\n"
             f"[point]\nid = real\n[proxy]\nlisten = 127.0.0.1:{port}\naddress = postgresql://127.0.0.1:{port}\n"
             f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\n"
-            "role.read = read\n"
+            "session-roles = no\nrole.read = read\n"
         )
         proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path)
         log = self.cluster.dir / "proxy.log"

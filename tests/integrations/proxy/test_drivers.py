@@ -54,6 +54,7 @@ class Drivers(unittest.TestCase):
             "-f",
             plan / "orders-db/roles.sql",
         )
+        cls.server.sql("GRANT TEMPORARY ON DATABASE orders TO orders_write")
 
         ca_file = cls.cluster.pki.files("dev1")[2]
         local = Proxy(cls, "local", database="orders")

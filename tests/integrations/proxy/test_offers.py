@@ -44,7 +44,7 @@ class Offers(unittest.TestCase):
         cls.server = cls.enterClassContext(postgres.Postgres())
         cls.server.sql(
             "CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, "
-            "pg_read_all_stats TO lapse_proxy;"
+            "pg_read_all_stats TO lapse_proxy; REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC;"
             "CREATE TABLE orders AS SELECT 4711 AS id, 'hangs' AS state; GRANT SELECT ON orders TO read"
         )
         (cluster.dir / "policy.yaml").write_text(POLICY)
@@ -62,7 +62,7 @@ class Offers(unittest.TestCase):
     @classmethod
     def configure(cls, more=""):
         certificate, key, ca_file = cls.cluster.pki.files("proxy1")
-        server = f"server = unix:{cls.server.socket}\ndatabase = postgres\nrole.read = read\n"
+        server = f"server = unix:{cls.server.socket}\ndatabase = postgres\nsession-roles = no\nrole.read = read\n"
         (cls.cluster.dir / "proxy.conf").write_text(
             f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\n"
             f"ca-file = {ca_file}\n"

@@ -3,11 +3,18 @@ server."""
 
 import os
 import re
+import signal
+import types
 import unittest
 
 from tests.e2e.operations.plan_case import NODES, PlanCase
 from tests.integrations.common import postgres
-from tests.support.harness import LAPSE, eventually, postgres_programs, run
+from tests.integrations.proxy.database_proxy import RESOURCE, Proxy
+from tests.support.harness import LAPSE, Cluster, eventually, postgres_programs, run
+
+OLD_DATABASE = """GRANT CREATE ON SCHEMA public TO PUBLIC; GRANT CREATE ON DATABASE "my-shop" TO PUBLIC;
+CREATE ROLE reports LOGIN; CREATE TABLE orders AS SELECT generate_series(1, 2) AS id;
+ALTER TABLE orders ENABLE ROW LEVEL SECURITY; CREATE POLICY everybody ON orders USING (true)"""
 
 
 class Databases(PlanCase):
@@ -92,17 +99,66 @@ class Databases(PlanCase):
         )
         for name in names:
             for role in "lapse_proxy", f"{name}_read", f"{name}_write":
-                self.assertEqual(server.psql(role, "SELECT 1", name).stderr, "")
+                can_log_in = role == "lapse_proxy" or postgres.major_version() < 16
+                self.assertRegex(server.psql(role, "SELECT 1", name).stderr, "^$" if can_log_in else "not permitted")
                 self.assertIn(
                     "pg_hba.conf rejects",
                     run("psql", server.conninfo(role, name, "127.0.0.1"), "-c", "", check=False).stderr,
                 )
 
+    def start_proxy(self, server, cluster):
+        """Starts a proxy with the database section that install.sh has left."""
+        section = self.read("my-shop-db/proxy.conf").split("[database my-shop]")[1]
+        settings = dict(re.findall(r"(?m)^(session-roles|role\.\w+) = (.*)$", section))
+        proxy = Proxy(types.SimpleNamespace(cluster=cluster, server=server), database="my-shop", **settings).start()
+        self.addCleanup(proxy.stop, signal.SIGINT)
+        return proxy
+
+    @unittest.skipUnless(postgres_programs() and os.getuid() == 0, "requires root and a PostgreSQL server")
+    def test_G5_a_planned_database_is_safe_and_other_accounts_keep_their_privileges(self):
+        server, cluster = self.enterContext(postgres.Postgres()), self.enterContext(Cluster(nodes=1))
+        has_session_roles = postgres.major_version() >= 16
+        self.prepare_databases(server, ["my-shop"])
+        server.sql(OLD_DATABASE, "my-shop")
+        output = run(self.dir / "my-shop-db/install.sh").stdout
+        self.assertIn(f"\nsession-roles = {'yes' if has_session_roles else 'no'}\n", self.read("my-shop-db/proxy.conf"))
+        self.assertEqual("see and terminate each other's sessions" in output, not has_session_roles)
+        creations = "create temp table t ()", "create table public.t ()", "create schema s"
+        self.assertEqual(server.psql("reports", "; ".join(creations), "my-shop").stderr, "")
+
+        server.sql('create policy hidden on orders as restrictive to "my-shop_read" using (id = 1)', "my-shop")
+        proxy = self.start_proxy(server, cluster)
+        output = run(*proxy.args, "--check").stdout
+        self.assertNotRegex(output, "standing access.*lapse_|DROP OWNED")
+        server.sql('alter role "my-shop_read" set temp_file_limit = 4711')
+        cluster.request_active(resource=RESOURCE, actions=("read", "write"))
+        eventually("the proxy admits the user", lambda: proxy.psql("read", "show temp_file_limit").stdout == "4711kB\n")
+        for statement in creations:
+            self.assertIn("permission denied", proxy.psql("write", statement.replace(" t ", " u ")).stderr)
+        proxy.psql("read", "drop owned by current_user")
+        self.assertEqual(proxy.psql("read", "table orders").stdout, "1\n")
+
+    @unittest.skipUnless(postgres_programs() and os.getuid() == 0, "requires root and a PostgreSQL server")
+    def test_a_choice_of_shared_roles_is_kept(self):
+        server, config = self.enterContext(postgres.Postgres()), self.dir / "my-shop-db/proxy.conf"
+        self.prepare_databases(server, ["my-shop", "shop"])
+        planned, installed = config.read_text(), self.work / "installed.conf"
+        installed.write_text(planned.replace("session-roles = yes", "session-roles = no", 1))
+        script = self.read("my-shop-db/install.sh").replace("/etc/lapse/proxy.conf", str(installed))
+        (self.dir / "my-shop-db/install.sh").write_text(script.replace("; set_up", "; keep_shared_roles; set_up"))
+        second = "yes" if postgres.major_version() >= 16 else "no"
+        for _ in "the installed file has the choice", "only the roles show it":
+            config.write_text(planned)
+            run(self.dir / "my-shop-db/install.sh")
+            self.assertEqual(re.findall("(?m)^session-roles = (.*)", config.read_text()), ["no", second])
+            self.assertEqual(server.psql("my-shop_read", "SELECT 1", "my-shop").stderr, "")
+            installed.unlink(missing_ok=True)
+
     @unittest.skipUnless(postgres_programs(), "there is no PostgreSQL server")
     def test_the_owner_of_a_database_cannot_make_the_superuser_run_its_functions(self):
         self.plan(NODES[0], "--database", "db1.example.org/orders")
         calls = re.findall(r"""sql -c (["'])(SELECT .*?)\1""", (self.dir / "orders-db/install.sh").read_text())
-        self.assertEqual(len(calls), 2)
+        self.assertEqual(len(calls), 3)
         with postgres.Postgres() as server:
 
             def sql(text):

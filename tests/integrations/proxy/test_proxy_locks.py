@@ -1,5 +1,6 @@
 """Tests `lapse proxy` while users and administrators lock the system catalogs."""
 
+import contextlib
 import os
 import pathlib
 import signal
@@ -172,9 +173,38 @@ class Locks(ProxyCase):
             self.server.sql(f"set synchronous_commit = on; lock {catalog}; update orders set id = id where id = 1")
             replayed = f"select pg_last_wal_replay_lsn() >= '{self.admin.ask('select pg_current_wal_lsn()')}'"
             eventually("the standby has replayed the lock", lambda: observer.ask(replayed) == "t")
+        self.assert_snapshot_stalls_no_replay(standby, observer)
         self.assertEqual(session.ask("select count(*) from orders"), "100")
         self.assertTrue(*self.revoked(self.granted))
         self.assertEqual(standby.backends("orders_read"), [])
+
+    def assert_snapshot_stalls_no_replay(self, standby, observer):
+        """Makes the replay wait for the watchdog's transaction, which it would do forever on this standby. The
+        watchdog's backend is frozen while it has a snapshot. Its role cannot read the wait events."""
+        self.admin.ask("revoke pg_read_all_stats from lapse_proxy")
+        self.addCleanup(self.admin.ask, "grant pg_read_all_stats to lapse_proxy")
+        watchdog = "from pg_stat_activity where application_name ^@ 'lapse proxy: watchdog'"
+
+        def freeze_with_snapshot():
+            for pid in map(int, observer.ask(f"select pid {watchdog} and backend_xmin is not null").split()):
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGSTOP)
+                    if observer.ask(f"select backend_xmin {watchdog} and pid = {pid}"):
+                        return pid
+                    os.kill(pid, signal.SIGCONT)
+            return None
+
+        pid = eventually("the watchdog's backend has a snapshot", freeze_with_snapshot, pause_s=0.001)
+        try:
+            self.admin.ask(
+                "set synchronous_commit = on; update orders set id = id; vacuum orders; update orders set id = id"
+            )
+            waits = "select wait_event from pg_stat_activity where backend_type = 'startup'"
+            eventually("the replay waits", lambda: observer.ask(waits) == "RecoveryConflictSnapshot")
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        replayed = f"select pg_last_wal_replay_lsn() >= '{self.admin.ask('select pg_current_wal_flush_lsn()')}'"
+        eventually("the replay continues", lambda: observer.ask(replayed) == "t")
 
     def test_the_watchdog_reserves_its_locks_without_jit_compilation(self):
         pid = self.admin.ask("select pid from pg_stat_activity where application_name ^@ 'lapse proxy: watchdog'")

@@ -227,6 +227,7 @@ balance roundrobin
     def test_orphaned_sessions_are_terminated_although_another_database_has_a_proxy(self):
         self.server.sql("create database sales")
         self.addCleanup(self.server.sql, "drop database sales")
+        self.server.sql("revoke temporary on database sales from public")
         other = Proxy(self, "other", resource="db/prod/sales", database="sales").start()
         self.addCleanup(other.stop, signal.SIGINT)
         eventually(

@@ -24,10 +24,12 @@ REVOKE CONNECT ON DATABASE orders FROM PUBLIC; GRANT CONNECT ON DATABASE orders 
 TABLE = "CREATE TABLE orders AS SELECT 'new' AS state"
 NO_SELF_GRANT = "select set_config(name, '', false) from pg_settings where name = 'createrole_self_grant'"
 UPDATE = "update orders set state = 'written'"
+TOO_MANY_OBJECTS = "create table migrated (); select count(lo_create(n)) from generate_series(4001, 5000) n"
 SESSION_ROLES = "from pg_roles where rolname ^@ 'lapse_session_'"
+OF_USERS = "rolname !~ '_0{16}'"
 SCAN_COMPLETE = "finished checking for access left by earlier processes"
 # The first request of each step of a login.
-STEPS = b"create role lapse_", b"user\0lapse_session_", b"nologin\0", b"r.rolvaliduntil > now()", b"drop role"
+STEPS = b"create role lapse_", b"user\0lapse_session_", b"nologin\0", b"r.rolvaliduntil > now()"
 
 
 def from_guide(*words, heading="## Protect a managed server"):
@@ -56,6 +58,7 @@ class SessionRoles(ProxyCase):
         self.run_as("admin", f"{NO_SELF_GRANT}; {APPLICATION}")
         self.run_as("app", TABLE)
         self.create_roles(from_guide("CREATEROLE"))
+        self.run_as("admin", from_guide("TEMPORARY", heading="## Revoke the TEMPORARY privilege"))
 
     def create_roles(self, statements):
         self.run_as("admin", f"{statements} ALTER ROLE lapse_proxy PASSWORD 'secret'")
@@ -192,31 +195,48 @@ class SessionRoles(ProxyCase):
             self.assertEqual(self.proxy.psql("write", "table orders", person="dev2").stdout, "new\n")
             eventually("the reader is terminated", lambda: not self.is_running(reader))
 
-    def test_G8_unused_roles_are_dropped_unless_they_own_objects(self):
+    def wait_for_roles(self, *sessions):
+        """Waits until the users have no other session roles than those of `sessions`."""
+        expected = {session.role for session in sessions}
+        eventually(f"only {expected} remain", lambda: self.roles(OF_USERS) == expected)
+
+    def close(self, *sessions):
+        for session in sessions:
+            self.server.sql(f"select pg_terminate_backend({session.pid}, 60000)")
+
+    def test_G8_unused_roles_are_dropped_and_their_objects_go_to_the_role_of_the_action(self):
         self.disable_prepared_transactions()
         proxy, grant = self.start_proxy(), self.grant("write")
-        bystander, owner = self.connect_bystander(proxy), self.connect(proxy)
+        bystander, owner, pinned = self.connect_bystander(proxy), self.connect(proxy), self.connect(proxy, "dev2")
         self.run_as("admin", "grant create on schema public to orders_write")
         self.assertEqual(
             owner.ask("set role none; create table migrated (); select lo_from_bytea(4711, 'kept')"), "4711"
         )
+        pins = f"grant select on large object 4711 to {pinned.role}, {bystander.role};"
+        self.assertEqual(owner.ask(f"{pins} alter default privileges grant select on tables to {pinned.role}"), "")
+        self.close(pinned)
+        self.wait_for_roles(bystander, owner)
         self.assertTrue(*self.revoked(grant))
         invalid = proxy.conninfo("write", person="dev2") + " options=-cwork_mem=0"
         for _ in range(3):
             self.assertIn("work_mem", run("psql", "-Xc", "", invalid, check=False).stderr)
         # A failed login starts a readiness probe, whose own role may still have LOGIN.
-        enabled, probe = self.roles("rolcanlogin"), r"user=(\S+) database=\S+ application_name=lapse proxy: readiness"
-        eventually(f"{enabled} belong to probes", lambda: enabled <= set(re.findall(probe, self.server.log())))
-
-        def has_only(*roles):
-            last = proxy.psql("write", "select session_user", person="dev2").stdout.strip()
-            return self.roles() == {last, *roles}
-
-        eventually("later logins drop the other roles", lambda: has_only(bystander.role, owner.role))
-        self.assertEqual(self.roles("not pg_has_role(oid, 'orders_write', 'member')"), {owner.role})
+        self.assertEqual(self.roles(f"rolcanlogin and {OF_USERS}"), set())
+        self.wait_for_roles(bystander)
         self.assertEqual(self.server.sql("select encode(lo_get(4711), 'escape')", "orders"), "kept")
+        self.assert_repaired(owner.role)
 
-        # Later logins do not try to change the role again, because they would then write a new version of its row.
+    def test_G8_a_user_whose_roles_cannot_be_dropped_is_rejected_and_no_other_user(self):
+        self.disable_prepared_transactions()
+        proxy, _ = self.start_proxy(), self.grant("write")
+        bystander, owner = self.connect_bystander(proxy), self.connect(proxy)
+        self.run_as("admin", "grant create on schema public to orders_write")
+        self.assertEqual(owner.ask(f"set role none; {TOO_MANY_OBJECTS}"), "1000")
+        self.close(owner)
+        has_left = "not pg_has_role(oid, 'orders_write', 'member')"
+        eventually("the role loses its membership", lambda: self.roles(has_left) == {owner.role})
+
+        # Later sessions do not try to change the role again, because they would then write a new version of its row.
         version = f"select xmin, xmax from pg_authid where rolname = '{owner.role}'"
         before = self.server.sql(version)
         code, output = self.check()
@@ -225,13 +245,24 @@ class SessionRoles(ProxyCase):
         standing = "".join(line for line in output.splitlines() if "standing access" in line)
         self.assertIn("app", standing)
         self.assertNotIn("lapse_session_", standing)
+
+        def leave_roles(like, n, pin):
+            """Adds roles of the same user. `pin` is formatted with a role and a new large object."""
+            create = f"format('create role %1$I; {pin}', '{like.role[:-16]}' || to_hex(i), lo_create(0))"
+            self.server.sql(f"do $$begin for i in 1..{n} loop execute {create}; end loop; end$$", "orders")
+
+        leave_roles(bystander, 32, "grant select on large object %2$s to %1$I")
+        leave_roles(owner, 31, "alter large object %2$s owner to %1$I")
+        self.assertIn("32 roles of your earlier sessions still own objects", proxy.psql("write", "").stderr)
+        self.assertEqual(proxy.psql("write", "table orders", person="dev2").stdout, "new\n")
         self.run_as("lapse_proxy", re.search(r"as lapse_proxy: (.*)", output)[1])
+        self.assertEqual(proxy.psql("write", "table orders").stdout, "new\n")
         self.assert_repaired(owner.role)
 
     def assert_repaired(self, role):
         """The role's large object and table belong to the action's role, and the control role has no access."""
         self.assertNotIn(role, self.roles())
-        owners = "select lomowner::regrole from pg_largeobject_metadata union all"
+        owners = "select lomowner::regrole from pg_largeobject_metadata where oid = 4711 union all"
         owners += " select relowner::regrole from pg_class where relname = 'migrated'"
         self.assertEqual(self.server.sql(owners, "orders"), "orders_write\norders_write")
         self.assertIn("permission denied", self.log_in("lapse_proxy", "table migrated").stderr)
@@ -270,14 +301,11 @@ class SessionRoles(ProxyCase):
         bystander, owner, other = self.connect_bystander(proxy), self.connect(proxy), self.connect(proxy)
         pin = f"alter default privileges grant select on tables to {other.role}, {bystander.role}"
         self.run_as("admin", "grant create on schema public to orders_write")
-        self.assertEqual(owner.ask(f"set role none; {pin}; create table migrated (); select lo_create(4711)"), "4711")
-        self.server.sql(f"select pg_terminate_backend({owner.pid}, 60000), pg_terminate_backend({other.pid}, 60000)")
-
-        def have_lost_membership():
-            proxy.psql("write", "")
-            return self.roles("not pg_has_role(oid, 'orders_write', 'member')") == {owner.role, other.role}
-
-        eventually("both roles remain without their membership", have_lost_membership)
+        self.assertEqual(owner.ask(f"set role none; {pin}; {TOO_MANY_OBJECTS}"), "1000")
+        self.assertEqual(other.ask("set role none; select count(lo_create(0)) from generate_series(0, 1000)"), "1001")
+        self.close(owner, other)
+        has_left = "not pg_has_role(oid, 'orders_write', 'member')"
+        eventually("both roles lose their membership", lambda: self.roles(has_left) == {owner.role, other.role})
         script = from_reference("gexec", heading="## Session roles").replace("\\gexec", "")
         # A role with a privilege on another role's table can be dropped only after that table has its new owner.
         for statements in sorted(self.log_in("lapse_proxy", script).stdout.splitlines(), key=lambda s: owner.role in s):
@@ -306,6 +334,76 @@ class SessionRoles(ProxyCase):
         self.assertIn("permission denied", self.log_in("lapse_proxy", "table orders").stderr)
         self.assertEqual(self.check()[0], 0)
 
+    def test_G11_sessions_get_the_settings_of_the_administrator_and_not_those_of_users(self):
+        self.disable_prepared_transactions()
+        self.run_as(
+            "admin", "alter role orders_write set statement_timeout = '7s'; alter role orders_write set geqo = off"
+        )
+        self.run_as("admin", "alter role orders_write set search_path = 'a b', public")
+        self.run_as("admin", "alter role orders_write in database orders set statement_timeout = '8s'")
+        self.server.sql("alter role orders_write set app.tenant = 'shop'")
+        proxy, _ = self.start_proxy(**{"set.geqo": "on"}), self.grant("write")
+
+        def show(*names, options=""):
+            sql = "select " + ", ".join(f"current_setting('{name}')" for name in names)
+            done = run("psql", "-XAtc", sql, f"{proxy.conninfo('write')} options='{options}'", check=False)
+            return (done.stdout + done.stderr).strip()
+
+        user = self.connect(proxy)
+        self.assertEqual(show("statement_timeout", "search_path", "app.tenant", "geqo"), '8s|"a b", public|shop|on')
+        self.assertEqual(show("statement_timeout", options="-c statement_timeout=9s"), "9s")
+
+        # A user's changes apply neither during the session, nor after it, nor after a restart.
+        changes = "alter role current_user set work_mem = 64; alter role current_user in database orders reset all"
+        self.assertEqual(user.ask(changes), "")
+        self.assertEqual(show("work_mem", "statement_timeout"), "4MB|8s")
+        self.assertEqual(user.ask("alter role current_user set lock_timeout = 1"), "")
+        self.crash(proxy)
+        self.close(user)
+        proxy.start()
+        self.wait_for_roles()
+        self.run_as("admin", "alter role orders_write set timezone = 'Asia/Tokyo'")
+        names = "work_mem", "statement_timeout", "lock_timeout", "timezone"
+        eventually("the proxy admits the user", lambda: "FATAL" not in show("work_mem"))
+        self.assertEqual(show(*names), "4MB|8s|0|Asia/Tokyo")
+
+        # A huge value hides a change from the review.
+        user = self.connect(proxy)
+        huge = "(select string_agg('a' || md5(n::text), ',') from generate_series(1, 999) n)"
+        change = f"'alter role current_user in database postgres set search_path = ' || {huge}"
+        self.assertEqual(user.ask(f"do $$begin execute {change}; end$$"), "")
+        self.assertEqual(user.ask("alter role current_user set timezone = 'UTC'"), "")
+        self.close(user)
+        self.wait_for_roles()
+        self.run_as("admin", "alter role orders_write in database postgres reset all")
+        self.assertEqual(show(*names), "4MB|8s|0|Asia/Tokyo")
+
+        code, output = self.check()
+        self.assertEqual(code, 0, output)
+        self.assertIn("a user may have changed them: TimeZone, lock_timeout, statement_timeout, work_mem.", output)
+        self.run_as("admin", "alter role orders_write reset lock_timeout")
+        user = self.connect(proxy)
+        self.run_as("lapse_proxy", re.search("COMMENT ON ROLE .*", output)[0])
+        self.assertEqual(show(*names), "64kB|7s|0|UTC")
+
+        # No user can make this setting, so it applies at once.
+        self.server.sql("alter role orders_write set temp_file_limit = 4711")
+        self.server.sql(re.search("GRANT SET ON PARAMETER .*", show("temp_file_limit"))[0])
+        self.assertEqual(show("temp_file_limit"), "4711kB")
+        self.assertEqual(user.ask("table orders"), "new")
+
+    def test_G8_the_connection_limit_of_the_action_applies_across_proxies(self):
+        self.run_as("admin", "alter role orders_write connection limit 2")
+        proxy, sibling, _ = self.start_proxy(), self.start_proxy("sibling"), self.grant("read", "write")
+        bystander = self.connect_bystander(sibling)
+        self.wait_for_roles(bystander)
+        eventually("the proxy admits the user", lambda: proxy.psql("read", "").returncode == 0)
+        session = self.enterContext(Session(proxy, "write", "orders"))
+        self.assertIn('too many connections for role "orders_write"', proxy.psql("write", "").stderr)
+        self.assertEqual(proxy.psql("read", "table orders").stdout, "new\n")
+        self.close(session)
+        eventually("a connection is free", lambda: proxy.psql("write", "table orders").stdout == "new\n")
+
     def test_G11_options_for_the_planner_do_not_stall_a_login(self):
         proxy, _ = self.start_proxy(), self.grant("write")
         self.connect(proxy)
@@ -327,7 +425,7 @@ class SessionRoles(ProxyCase):
         rows = "insert into orders values ('archived'); alter table orders enable row level security"
         self.run_as("app", f"{rows}; create policy named on orders to orders_write using (false)")
         code, output = self.check()
-        self.assertEqual((code, "policy named on table" in output), (0, major_version() >= 16), output)
+        self.assertEqual((code, "policy named on table" in output), (0, major_version() >= 18), output)
         self.run_as("app", from_reference("POLICY", heading="## Row policies").replace("_read", "_write"))
         self.grant("write")
         session = self.connect(self.start_proxy())
@@ -336,7 +434,19 @@ class SessionRoles(ProxyCase):
             self.assertNotIn("named", self.server.sql("select polname from pg_policy", "orders"))
         self.assertEqual(session.ask("table orders; set role none; table orders"), "new\nnew")
         self.run_as("app", "drop policy if exists named on orders")
-        self.assertNotIn("DROP OWNED BY orders", self.check()[1])
+        self.assertNotIn("DROP OWNED", self.check()[1])
+
+    def test_G5_a_user_cannot_remove_a_restrictive_row_policy(self):
+        self.disable_prepared_transactions()
+        policies = "create policy everybody on orders using (true);"
+        policies += "create policy hidden on orders as restrictive to orders_write using (false)"
+        self.run_as("app", f"alter table orders enable row level security; {policies}")
+        proxy, _ = self.start_proxy(), self.grant("read", "write")
+        eventually("the other action works", lambda: proxy.psql("read", "table orders").stdout == "new\n")
+        is_unsafe, done = major_version() >= 18, proxy.psql("write", "drop owned by orders_write")
+        self.assertEqual("restrictive policy hidden on table" in done.stderr, is_unsafe, done.stderr)
+        self.assertEqual(self.check()[0], int(is_unsafe))
+        self.assertIn("hidden", self.server.sql("select polname from pg_policy", "orders"))
 
     def test_G5_prepared_transactions_are_rolled_back_also_after_the_session_role_was_dropped(self):
         proxy, sibling = self.start_proxy(), self.start_proxy("sibling")
@@ -349,16 +459,16 @@ class SessionRoles(ProxyCase):
             try:
                 self.server.sql(f"select pg_terminate_backend({session.pid}, 60000)")
                 last = sibling.psql("write", "select session_user", person="dev2").stdout.strip()
-                self.assertEqual((last in self.roles(), session.role in self.roles()), (True, not is_dropped))
+                eventually("the sibling drops unused roles", lambda: last not in self.roles())
+                eventually("the role follows the rule", lambda: (session.role in self.roles()) != is_dropped)
             finally:
                 os.kill(watchdog, signal.SIGCONT)
             self.revoked(grant)
             self.wait_enforced(grant)
             self.assertEqual(self.server.sql("select gid from pg_prepared_xacts"), "")
-            self.assertIn(last, self.roles(), "the watchdog's login spends no time on unused roles")
         used = self.roles() - {bystander.role}
         eventually(
-            "later logins also drop the roles of the rollbacks",
+            "the roles of the rollbacks are dropped too",
             lambda: proxy.psql("write", "", person="dev2").returncode == 0 and not used & self.roles(),
         )
 
@@ -386,7 +496,7 @@ class SessionRoles(ProxyCase):
         self.assertEqual((len(left), left), (2, self.roles("rolcanlogin and rolvaliduntil < now() + '1 min'")))
         self.server.sql("".join(f"alter role {role} valid until '2000-01-01';" for role in left))
         eventually(
-            "later logins drop the expired roles",
+            "the expired roles are dropped after later sessions",
             lambda: proxy.psql("write", "", person="dev2").returncode == 0 and not left & self.roles(),
         )
 
@@ -501,7 +611,7 @@ class SessionRoles(ProxyCase):
             rounds.append({"GRANT orders_write TO lapse_proxy WITH ADMIN TRUE, INHERIT FALSE, SET FALSE"})
         for statements in rounds:
             code, output = self.check()
-            printed = re.findall(r"(?m): ((?:GRANT|REVOKE|ALTER) (?!TEMPORARY).*)$", output)
+            printed = re.findall(r"(?m): ((?:GRANT|REVOKE|ALTER) .*)$", output)
             self.assertEqual((code, set(printed)), (1, statements), output)
             self.run_as("admin", "; ".join(printed))
         self.assertEqual(self.check()[0], 0)
@@ -565,14 +675,16 @@ class SessionRoles(ProxyCase):
             self.assertRegex(output, f"a statement that revocations need: .*denied for function {function}")
             self.server.sql(f"grant execute on function {function} to public", "orders")
 
-    def test_check_reports_the_temporary_privilege_until_the_guide_revokes_it(self):
+    def test_G5_the_temporary_privilege_stops_sessions_until_the_guide_revokes_it(self):
         self.disable_prepared_transactions()
         self.grant("write")
         proxy, create = self.start_proxy(), "create function pg_temp.f() returns int return 1"
-        self.assertEqual(self.connect(proxy).ask(create), "")
+        self.connect_bystander(proxy)
+        self.run_as("admin", "grant temporary on database orders to public")
         code, output = self.check()
-        self.assertEqual(code, 0, output)
-        self.assertIn("REVOKE TEMPORARY ON DATABASE orders FROM PUBLIC, orders_write", output)
+        self.assertEqual(code, 1, output)
+        for report in output, proxy.psql("write", create).stderr:
+            self.assertIn("REVOKE TEMPORARY ON DATABASE orders FROM PUBLIC", report)
         self.run_as("admin", from_guide("TEMPORARY", heading="## Revoke the TEMPORARY privilege"))
         self.assertNotIn("TEMPORARY", self.check()[1])
         self.assertIn("permission denied", self.connect(proxy).ask(create))
@@ -582,10 +694,11 @@ class SessionRoles(ProxyCase):
         self.disable_prepared_transactions()
         self.grant("write")
         proxy, create = self.start_proxy(), "create function pg_temp.{}() returns int security definer return 1"
+        self.run_as("admin", "grant temporary on database orders to orders_write")
         session = self.connect(proxy)
         self.assertEqual(session.ask(f"{create.format('f')}; set role none; {create.format('g')}"), "")
         self.assertNotIn("DROP ROUTINE", self.check()[1])
-        self.run_as("admin", from_guide("TEMPORARY", heading="## Revoke the TEMPORARY privilege"))
+        self.run_as("admin", "revoke temporary on database orders from orders_write")
         self.server.sql("checkpoint")
         self.server.stop(signal.SIGQUIT)  # A crash also leaves temporary objects behind.
         self.server.start()

@@ -190,9 +190,64 @@ class Settings(ProxyCase):
             query("do $$begin end$$; alter role current_user in database template1 set plpgsql.extra_errors = 'all'")
         )
         self.assertEqual(self.output_of(self.start_login("dev2")), "4MB")
-        output = run(INTEGRATIONS_LAPSE, "proxy", "--check", "--config", self.proxy.args[-1], check=False).stdout
-        self.admin.ask(re.search("ALTER ROLE .* RESET ALL", output)[0])
-        self.assert_no_role_settings()
+        eventually("the end of that session resets the setting", lambda: self.role_settings() == "")
+
+    def role_settings(self):
+        return self.admin.ask("select unnest(setconfig) from pg_db_role_setting")
+
+    def test_G11_the_settings_of_a_session_are_reset_when_it_ends(self):
+        """No further login is needed, so the proxy of a standby benefits too."""
+        self.admin.ask("create extension pg_trgm; alter role orders_read set app.tenant = 'shop'")
+        self.addCleanup(self.admin.ask, "drop extension pg_trgm")
+        settings = "work_mem = 64", "pg_trgm.similarity_threshold = 0.9", "plpgsql.check_asserts = off"
+        changes = "".join(
+            f"alter role current_user {scope} set {setting};"
+            for setting in settings
+            for scope in ("", "in database postgres", "in database template1")
+        )
+        for end in "disconnection", "revocation", "crash":
+            with self.subTest(end):
+                grant, session = self.grant(), self.client()
+                session.ask(query(f"select show_limit(); do $$begin end$$; {changes}"))
+                if end == "disconnection":
+                    session.close()
+                elif end == "revocation":
+                    self.assertTrue(*self.revoked(grant))
+                else:
+                    self.proxy.stop(signal.SIGKILL)
+                    self.proxy.start()
+                eventually("the administrator's setting remains", lambda: self.role_settings() == "app.tenant=shop")
+                self.revoked(grant)
+        self.bystander = self.client("write", "dev2")
+        self.assertNotRegex(self.proxy.log(), "had changed.*app.tenant")
+
+    # --- privileges ---------------------------------------------------------------------------------------------------
+
+    def test_G5_a_privilege_through_public_stops_new_sessions_unless_the_role_has_it_too(self):
+        self.grant()
+        self.client()
+        self.admin.ask("create schema scratch; revoke temporary on database postgres from orders_read")
+        self.addCleanup(self.admin.ask, "drop schema scratch; grant temporary on database postgres to orders_read")
+        for privilege in "TEMPORARY ON DATABASE postgres", "CREATE ON SCHEMA scratch", "CREATE ON DATABASE postgres":
+            with self.subTest(privilege):
+                repair = f"REVOKE {privilege} FROM PUBLIC"
+                self.admin.ask(f"grant {privilege} to public, orders_write")
+                self.assertIn(repair, self.output_of(self.start_login(options="-c search_path=scratch,pg_catalog")))
+                self.assertEqual(self.proxy.psql("write", "select 1", person="dev2").stdout, "1\n")
+                done = run(INTEGRATIONS_LAPSE, "proxy", "--check", "--config", self.proxy.args[-1], check=False)
+                self.assertEqual((done.returncode, done.stdout.count(repair)), (1, 1), done.stdout)
+                self.admin.ask(repair)
+                self.assertEqual(self.output_of(self.start_login()), "4MB")
+        self.admin.ask("revoke create on database postgres from orders_write")
+
+    def test_a_proxy_that_would_reject_all_sessions_is_not_ready(self):
+        self.admin.ask("create database open")
+        self.addCleanup(self.admin.ask, "drop database open with (force)")
+        proxy = Proxy(self, "open", resource="db/prod/open", database="open").launch()
+        self.addCleanup(proxy.stop, signal.SIGINT)
+        eventually("the proxy listens", lambda: "listening for clients" in proxy.log())
+        eventually("the repair is reported", lambda: "REVOKE TEMPORARY" in fetch(proxy.metrics_port, "/readyz")[2])
+        self.assertEqual(fetch(proxy.metrics_port, "/readyz")[0], 503)
 
     # --- statements that never complete -------------------------------------------------------------------------------
 

@@ -133,7 +133,7 @@ class OnPostgresql(unittest.TestCase):
             "CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;"
             "CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN;"
             "CREATE TABLE orders (id int, state text); GRANT SELECT ON orders TO orders_read, app; "
-            "REVOKE CONNECT ON DATABASE orders FROM PUBLIC;"
+            "REVOKE CONNECT, TEMPORARY ON DATABASE orders FROM PUBLIC;"
             "GRANT CONNECT ON DATABASE orders TO app, lapse_proxy, orders_read, orders_write"
         )
         self.addCleanup(

@@ -89,7 +89,8 @@ class TutorialTest(unittest.TestCase):
             "--",
             "psql",
             "-Atc",
-            "SELECT pid FROM pg_stat_activity WHERE usename LIKE 'orders%'",
+            "SELECT pid FROM pg_stat_activity WHERE usename ~ '^(orders|lapse_session)_'"
+            " AND application_name !~ '^lapse proxy: '",
             cwd="/",
         ).stdout.split()
 
@@ -125,11 +126,14 @@ class TutorialTest(unittest.TestCase):
             "install -m",
             "install -d",
             "lapse proxy --example",
+            '[ "$(runuser',
         ):
             reader.run_command(command)
         for way in ("user=orders_read", "user=orders_read host=localhost", "user=postgres host=localhost"):
             past = run("runuser", "-u", "postgres", "--", "psql", f"dbname=orders {way}", check=False, cwd="/").stderr
             self.assertRegex(past, "Peer authentication failed|pg_hba.conf rejects", way)
+        choice = f"\nsession-roles = {'yes' if max(VERSIONS) >= 16 else 'no'}\n"
+        self.assertIn(choice, pathlib.Path("/etc/lapse/proxy.conf").read_text())
         self.assertIn("the servers are ready", reader.run_command("runuser -u lapse-proxy -- lapse proxy --check"))
         run("install", "-d", "-o", "lapse-proxy", "/var/lib/lapse-proxy")  # The unit's StateDirectory.
         log = reader.start_command("runuser -u lapse-proxy -- lapse proxy")

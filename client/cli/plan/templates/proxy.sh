@@ -38,17 +38,28 @@ prepend() {
 }
 
 # Creates the roles of the selected database. Only the proxy's system user may log in with them.
-# PostgreSQL uses the first matching line, so these lines go first.
+# PostgreSQL uses the first matching line, so these lines go first. Before version 16, the pattern for session roles matches no role.
+# If the roles are shared ones, this also changes the machine's copy of proxy.conf.
 set_up_database() {
-  local reader="\"${database}_read\"" writer="\"${database}_write\""
+  local reader="\"${database}_read\"" writer="\"${database}_write\"" wants_session_roles=no
+  local config section="/^\[database ${database//./[.]}\]/,/^\[/" choice='^session-roles *= *\(yes\|on\)'
+  config=$(dirname "$roles")/proxy.conf
+  [ -z "$(sed -n "$section{/$choice/p}" "$config")" ] || wants_session_roles=yes
   # The script's own role has an expired password. For an application's role of the same name, CREATE ROLE fails before the lines below lock it out.
   [ "$(sql -c "SELECT rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() FROM pg_catalog.pg_roles WHERE oid OPERATOR(pg_catalog.=) pg_catalog.to_regrole('$reader')")" = t ] ||
-    sql --single-transaction -f - <"$roles"
+    sql --single-transaction -v wants_session_roles=$wants_session_roles -f - <"$roles"
+  if [ $wants_session_roles = yes ] &&
+    [ "$(sql -c "SELECT rolcanlogin FROM pg_catalog.pg_roles WHERE oid OPERATOR(pg_catalog.=) pg_catalog.to_regrole('$reader')")" = t ]; then
+    sed -i "$section{s/$choice/session-roles = no/}" "$config"
+    echo "$database gets session-roles = no, because its roles were not created on a primary of PostgreSQL 16 or later." \
+      "The users of an action share its role, and can see and terminate each other's sessions."
+  fi
   prepend ident_file "lapse  lapse-proxy  lapse_proxy
 lapse  lapse-proxy  $reader
-lapse  lapse-proxy  $writer"
+lapse  lapse-proxy  $writer
+lapse  lapse-proxy  /^lapse_session_"
   prepend hba_file "local  all  lapse_proxy  peer map=lapse
-local  \"$database\"  $reader,$writer  peer map=lapse
+local  \"$database\"  $reader,$writer,/^lapse_session_  peer map=lapse
 local  all  $reader,$writer  reject
 host   all  lapse_proxy,$reader,$writer  all  reject"
   sql -c 'SELECT pg_catalog.pg_reload_conf(), pg_catalog.pg_sleep(0.2)' >/dev/null
@@ -57,6 +68,13 @@ host   all  lapse_proxy,$reader,$writer  all  reject"
 # Succeeds if the selected database was added to the plan after the proxy was installed.
 is_added() { [ -e "$state/proxy.conf" ] && ! has_section "$state/proxy.conf" && has_section proxy.conf; }
 has_section() { grep -qP "^\s*\[\s*database \s*\Q$database\E\s*\]" "$1"; }
+
+# Keeps the shared roles of the selected database if the installed proxy.conf has them. Only an edit of that file switches to session roles.
+keep_shared_roles() {
+  local section="/^\[database ${database//./[.]}\]/,/^\[/"
+  [ -e /etc/lapse/proxy.conf ] && [ -n "$(sed -n "$section{/^session-roles *= *\(no\|off\)/p}" /etc/lapse/proxy.conf)" ] || return 0
+  sed -i "$section{s/^session-roles *= *\(yes\|on\)/session-roles = no/}" proxy.conf
+}
 
 step_prepare() {
   local each
@@ -79,11 +97,12 @@ step_start() {
   local each
   step_certificate
   note_running_config lapse-proxy proxy.conf
-  install_file proxy.conf /etc/lapse/proxy.conf
   for each in "${databases[@]}"; do
     select_database "$each"
+    keep_shared_roles
     if is_added || ! systemctl is-active --quiet lapse-proxy; then set_up_database; fi
   done
+  install_file proxy.conf /etc/lapse/proxy.conf
   if systemctl is-active --quiet lapse-proxy; then
     cmp -s /etc/lapse/proxy.conf "$state/proxy.conf.running" ||
       echo "$part has a new proxy.conf. A restart terminates its sessions, so run this at a suitable time: systemctl restart lapse-proxy"

@@ -25,6 +25,7 @@ RESOURCE = "db/prod/orders"
 SCHEMA = """
 CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;
 CREATE ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
+REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC;
 """
 SETTINGS = """[cluster]
 endpoints = {endpoint}
@@ -40,6 +41,7 @@ address = postgresql://127.0.0.1:{port}
 resource = {resource}
 server = unix:{socket}
 database = postgres
+session-roles = no
 role.read = orders_read
 """
 

@@ -9,7 +9,7 @@ TestSuite(proxy_config, .init = make_file, .fini = remove_file);
 
 #define HEAD CLUSTER "[point]\nid = orders-db\n[proxy]\nlisten = 127.0.0.1:6432\n"
 #define DATABASE "[database orders]\nresource = db/prod/orders\n"
-#define ORDERS DATABASE "server = unix:/run/postgresql/.s.PGSQL.5432\nrole.read = orders_read\n"
+#define ORDERS DATABASE "server = unix:/run/postgresql/.s.PGSQL.5432\nsession-roles = no\nrole.read = orders_read\n"
 
 static lapse_result load_config(const char *text, struct lapse_error *error)
 {
@@ -34,6 +34,8 @@ Test(proxy_config, missing_or_unknown_settings_are_reported)
     assert_refused(HEAD DATABASE "server = unix:/run/postgresql\n", "the socket's file name must be .s.PGSQL.PORT");
     assert_refused(HEAD DATABASE "server = db1:5432\n", "ca-file must be set");
     assert_refused(HEAD DATABASE "server = unix:/run/.s.PGSQL.5432\n", "role.ACTION must be set");
+    assert_refused(HEAD DATABASE "server = unix:/run/.s.PGSQL.5432\nrole.read = a\n", "session-roles must be set");
+    assert_refused(HEAD DATABASE "session-roles = maybe\n", "accepted: yes, no");
     assert_refused(HEAD "address = db1:6432\n" ORDERS, "accepted: postgresql://HOST:PORT");
     assert_refused(HEAD "connections-max = 0\n" ORDERS, "accepted: a number from 1 to 20000");
     assert_refused(HEAD ORDERS "role.read = other\n", "role.read: is set twice");
@@ -56,10 +58,11 @@ Test(proxy_config, a_running_proxy_reloads_roles_and_settings_but_not_the_server
     *registered = config;
     expect(lapse_is_ok(load_config(HEAD ORDERS, &error)), "%s", error.message);
     *running = config;
-    expect(lapse_is_ok(load_config(HEAD "connections-max = 7\n" DATABASE
+    expect(lapse_is_ok(load_config(HEAD "connections-max = 7\n" DATABASE "session-roles = no\n"
                                         "role.read = orders_read\nrole.write = orders_write\nset.work_mem = 1MB\n"
                                         "server = unix:/run/.s.PGSQL.5433\n[database bills]\nresource = db/prod/bills\n"
-                                        "server = unix:/run/.s.PGSQL.5432\nrole.read = bills_read\n",
+                                        "server = unix:/run/.s.PGSQL.5432\nsession-roles = no\n"
+                                        "role.read = bills_read\n",
                                    &error)),
            "%s", error.message);
     buf_init(&changed, 4096);
