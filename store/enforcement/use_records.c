@@ -61,6 +61,17 @@ static lapse_result check_point(struct apply *apply, const struct point_item *po
     return lapse_ok();
 }
 
+static void add_to_totals(struct store *store, struct grant_record *record, const struct grant_use *use)
+{
+    digest_sub(&store->digest, digest_grant_use(record));
+    if (record->times_used == 0 || use->first_ms < (int64_t)u48_get(record->first_use_ms))
+        record->first_use_ms = u48_of((uint64_t)use->first_ms);
+    if (use->last_ms > (int64_t)u48_get(record->last_use_ms))
+        record->last_use_ms = u48_of((uint64_t)use->last_ms);
+    record->times_used = (uint32_t)min_i64(record->times_used + (int64_t)use->count, UINT32_MAX);
+    digest_add(&store->digest, digest_grant_use(record));
+}
+
 /* Records one use. The reporter's clock may be wrong, so the times are clamped: a use is never in the future, before
  * the grant's activation or after its deadline. */
 static void record_use(struct apply *apply, uint32_t slot, struct grant_use use, struct slice point)
@@ -72,13 +83,8 @@ static void record_use(struct apply *apply, uint32_t slot, struct grant_use use,
     int64_t to_ms = min_i64(apply->now_ms, (int64_t)u48_get(record->deadline_ms));
     use.first_ms = min_i64(max_i64(use.first_ms, from_ms), to_ms);
     use.last_ms = min_i64(max_i64(use.last_ms, from_ms), to_ms);
-    digest_sub(&store->digest, digest_grant_use(record));
-    if (record->times_used == 0 || use.first_ms < (int64_t)u48_get(record->first_use_ms))
-        record->first_use_ms = u48_of((uint64_t)use.first_ms);
-    if (use.last_ms > (int64_t)u48_get(record->last_use_ms))
-        record->last_use_ms = u48_of((uint64_t)use.last_ms);
-    record->times_used = (uint32_t)min_i64(record->times_used + (int64_t)use.count, UINT32_MAX);
-    digest_add(&store->digest, digest_grant_use(record));
+    if (use.count > 0) /* A node's last mark may have no use. */
+        add_to_totals(store, record, &use);
     grant_id_format(record->id, id);
     use.grant_id = slice_str(id);
     use.point = point;

@@ -296,12 +296,18 @@ static void record_use(struct random_commands *world, struct command *command)
     const struct use_batch batch = {.sequence = 1 + (uint64_t)(world->now_ms - T0) / 500,
                                     .through_ms = world->now_ms + random_pick(world, 100) - 50,
                                     .last = random_chance(world, 5)};
-    const struct grant_use use = {.count = 1 + random_pick(world, 1000),
-                                  .first_ms = world->now_ms - random_pick(world, 5000),
-                                  .last_ms = world->now_ms + random_pick(world, 100)};
-    uint32_t instance = some_instance(world);
-    *command = fixture_record_use(instance, batch, world->recent[random_pick(world, RANDOM_RECENT)], use);
-    if (random_chance(world, 25))
+    struct grant_use use = {.count = 1 + random_pick(world, 1000),
+                            .first_ms = world->now_ms - random_pick(world, 5000),
+                            .last_ms = world->now_ms + random_pick(world, 100)};
+    const uint32_t instance = some_instance(world), grant = world->recent[random_pick(world, RANDOM_RECENT)];
+    const bool is_node = random_chance(world, 25);
+    /* Only a node may mark its counting, and only the last mark may lack a count. */
+    if (store_level(world->store) >= LEVEL_SEVENTH && use.count <= (is_node ? 700 : 20)) {
+        use.counting = use.count % 3 == 0 ? USE_COUNTING_STARTED : USE_COUNTING_FINISHED;
+        use.count = use.count % 4 == 0 ? use.count : 0;
+    }
+    *command = fixture_record_use(instance, batch, grant, use);
+    if (is_node)
         *command = (struct command){.type = COMMAND_RECORD_USE,
                                     .record_use = {.node = slice_str("node 1"), .batch = command->record_use.batch}};
 }

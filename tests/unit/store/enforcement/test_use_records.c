@@ -145,6 +145,19 @@ Test(use_records, only_a_node_marks_its_counting_and_only_from_level_7)
     buf_free(&bytes);
 }
 
+Test(use_records, a_mark_without_a_count_is_no_use_and_leaves_a_valid_snapshot)
+{
+    struct store *store = store_with_points();
+    expect_eq(fixture_must(store, node_command(0, USE_COUNTING_FINISHED), T0 + 20).n_events, 1);
+    expect_use(store, 0, 0, 0);
+    struct buf snapshot = fixture_snapshot(store, 4096);
+    struct store *restored = fixture_restore(buf_slice(&snapshot), 4096, NULL, NULL);
+    expect_not_null(restored);
+    store_free(restored);
+    buf_free(&snapshot);
+    store_free(store);
+}
+
 Test(use_records, the_use_of_a_dropped_grant_counts_as_lost)
 {
     struct store *store = store_with_points();
