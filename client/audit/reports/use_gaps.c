@@ -103,6 +103,7 @@ static void put_point(struct use_gaps *gaps, const struct lapse_point *point, in
         point_usage->is_unresponsive = true;
         point_usage->reports.through_ms = max_i64(point_usage->reports.through_ms, point->use_through_ms);
         point_usage->reports.is_complete |= point->use_complete;
+        point_usage->reports.is_synchronizing &= point->synchronizing;
         return;
     }
     if (point->fenced && fenced_ms == 0)
@@ -275,7 +276,8 @@ static bool awaits_first_report(const struct use_gaps *gaps, const struct use_re
 static const char *describe_gap(const struct use_gaps *gaps, const struct use_reporter *reports, int64_t from_ms,
                                 int64_t to_ms)
 {
-    if (reports->registered_ms > to_ms || (reports->ended_ms != 0 && reports->ended_ms < from_ms))
+    const int64_t last_grant_ms = reports->fenced_ms != 0 ? reports->fenced_ms : reports->ended_ms;
+    if (reports->registered_ms > to_ms || (last_grant_ms != 0 && last_grant_ms < from_ms))
         return NULL;
     if (reports->lost_ms >= from_ms)
         return "has dropped usage records";

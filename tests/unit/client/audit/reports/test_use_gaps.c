@@ -145,6 +145,39 @@ Test(use_gaps, a_lost_point_is_a_gap_unless_it_has_reported_after_the_grants_end
     expect_gap(gaps_with(build_point(12 * HOUR), 0), expired, "");
 }
 
+/* Returns the gaps for a point that crashes, is replaced at `fenced_ms`, and whose lease expires in hour 11. */
+static struct use_gaps *gaps_with_replaced_point(int64_t fenced_ms)
+{
+    struct lapse_event event = {.type = LAPSE_EVENT_POINT_FENCED, .time_ms = fenced_ms, .point = build_point(8 * HOUR)};
+    struct use_gaps *gaps = use_gaps_new();
+    event.point.fenced = true;
+    use_gaps_listed(gaps, 0, NOW);
+    use_gaps_add_event(gaps, &event);
+    event.type = LAPSE_EVENT_POINT_ENDED;
+    event.time_ms = 11 * HOUR;
+    use_gaps_add_event(gaps, &event);
+    return gaps;
+}
+
+Test(use_gaps, reviews_and_evidence_agree_that_a_replaced_instance_is_no_gap_for_later_grants)
+{
+    expect_gap(gaps_with_replaced_point(expired.activated_ms - 1), expired, "");
+    expect_says(gaps_with_replaced_point(expired.activated_ms - 1), expired, "never used");
+    expect_gap(gaps_with_replaced_point(expired.activated_ms), expired, "POINT_LOST");
+    expect_says(gaps_with_replaced_point(expired.activated_ms), expired, "stopped without sending");
+}
+
+Test(use_gaps, an_export_shows_a_replaced_instance_that_had_synchronized_since_its_registration)
+{
+    struct lapse_event event = {.type = LAPSE_EVENT_POINT_REGISTERED, .time_ms = HOUR, .point = build_point(0)};
+    struct use_gaps *gaps = use_gaps_new();
+    event.point.synchronizing = true;
+    use_gaps_add_event(gaps, &event);
+    event = (struct lapse_event){.type = LAPSE_EVENT_POINT_FENCED, .time_ms = 13 * HOUR, .point = build_point(HOUR)};
+    use_gaps_add_event(gaps, &event);
+    expect_gap(gaps, expired, USE_GAP_OVERDUE);
+}
+
 Test(use_gaps, each_way_to_lose_records_has_its_cause)
 {
     struct lapse_point point[8];
