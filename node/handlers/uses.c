@@ -18,6 +18,9 @@
 #define WRITE_MS 10000
 #define AGAIN_MS 200
 #define FILE_NAME "uses"
+/* Maximum number of checks that wait. It is half of the default of limits.calls-per-principal, which they must not
+ * exhaust. */
+#define WAITERS_MAX 2048u
 
 /* The file is a protobuf message in which these two fields alternate. */
 enum { SAVED_KEY = 1, SAVED_BATCH = 2 };
@@ -41,9 +44,11 @@ struct uses {
     uint64_t committed_take; /* The ledger's takes up to this one are committed. */
     int64_t again_ms;        /* If the last write has failed, the time of its retry; otherwise 0. */
     struct replica_write write;
+    int64_t write_started_ms;
     bool is_writing, was_full, is_hurried, is_loaded;
     int64_t stop_by_ms; /* Deadline for committing the last uses at shutdown, or 0 while uses are still accepted. */
     struct waiters waiters;
+    uint32_t n_waiters;
     const struct waiter *resumed; /* The check that is running again, or NULL. */
     int64_t due_us;               /* When uses_flush has work. */
     struct side_file file;
@@ -72,12 +77,14 @@ static bool is_enforcement_check(const struct core_call *call)
            store_guards(core_call_store(call), caller, call->state.check.resource);
 }
 
-/* Returns whether a check should wait for the grant's first use. It does not wait while the cluster accepts no writes,
- * because the failure of a record must not deny access. */
+/* Returns whether a check should wait for the grant's first use. It does not wait while writes fail or stall, because
+ * the failure of a record must not deny access. */
 static bool must_wait(const struct uses *uses, struct grant_id grant)
 {
-    return use_ledger_first_take(uses->ledger, grant) > uses->committed_take && uses->again_ms == 0 &&
-           uses->context->has_quorum && !uses->context->is_closing;
+    if (use_ledger_first_take(uses->ledger, grant) <= uses->committed_take)
+        return false;
+    const bool is_stalled = uses->is_writing && clock_boot_ms() - uses->write_started_ms >= LIMIT_FIRST_USE_WAIT_MS;
+    return !is_stalled && uses->again_ms == 0 && uses->context->has_quorum && !uses->context->is_closing;
 }
 
 static void suspend_check(struct uses *uses, struct core_call *call, struct grant_id grant)
@@ -87,6 +94,7 @@ static void suspend_check(struct uses *uses, struct core_call *call, struct gran
     struct waiter *waiter = mem_alloc(sizeof *waiter);
     *waiter = (struct waiter){.call = call, .grant = grant, .until_us = now_us + wait_us};
     TAILQ_INSERT_TAIL(&uses->waiters, waiter, entry);
+    uses->n_waiters++;
     uses->due_us = min_i64(uses->due_us, uses->is_writing ? waiter->until_us : 0);
 }
 
@@ -103,7 +111,7 @@ enum use_admission uses_count(struct uses *uses, struct core_call *call, const s
         log_warn("too many grants are in use at this node: some uses are not recorded",
                  LOG_U64("limit", LIMIT_USE_LEDGER));
     }
-    if (!must_wait(uses, grant->id))
+    if (uses->n_waiters == WAITERS_MAX || !must_wait(uses, grant->id))
         return USE_ALLOWED;
     suspend_check(uses, call, grant->id);
     return USE_SUSPENDED;
@@ -123,6 +131,7 @@ static void resume_checks(struct uses *uses)
             uses->due_us = min_i64(uses->due_us, waiter->until_us);
             continue;
         }
+        uses->n_waiters--;
         uses->resumed = waiter;
         core_call_run_again(waiter->call);
         uses->resumed = NULL;
@@ -203,6 +212,7 @@ static void write_next_batch(struct uses *uses)
                                     .record_use = {.node = slice_str(name), .batch = buf_slice(&uses->batch)}};
     uses->write = (struct replica_write){.done = on_written, .owner = uses};
     uses->is_writing = true;
+    uses->write_started_ms = now_ms;
     replica_write(uses->context->replica, &uses->write, &command, WRITE_MS);
     uses->due_us = 0; /* The next iteration of the loop sends the write. */
 }

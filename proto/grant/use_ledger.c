@@ -12,6 +12,8 @@
 #define QUEUES 11u
 _Static_assert(LIMIT_USE_PAUSE_MS_MIN << (QUEUES - 1) == LIMIT_USE_PAUSE_MS_MAX,
                "the last queue must have the longest pause");
+/* The queue of the grants that have ended after a report. They must not delay a first use, for which a check waits. */
+#define ENDED QUEUES
 #define VISITS_MAX (8 * LIMIT_USE_BATCH)
 
 struct item {
@@ -20,7 +22,7 @@ struct item {
     struct grant_id grant;
     uint64_t count; /* Number of uses that have not been reported. */
     int64_t first_ms, last_ms;
-    int64_t due_ms;      /* When the grant's next report is due. Ignored in queue 0, whose items are due immediately. */
+    int64_t due_ms;      /* When the grant's next report is due. Ignored in the queues 0 and ENDED. */
     uint64_t first_take; /* The result of use_ledger_first_take. */
     uint8_t queue;
     bool finished;
@@ -31,13 +33,13 @@ struct use_ledger {
     struct item *by_grant;
     uint64_t n_takes;
     bool has_marks;
-    TAILQ_HEAD(, item) queues[QUEUES];
+    TAILQ_HEAD(, item) queues[QUEUES + 1];
 };
 
 struct use_ledger *use_ledger_new(void)
 {
     struct use_ledger *ledger = mem_calloc(1, sizeof *ledger);
-    for (uint32_t i = 0; i < QUEUES; i++)
+    for (uint32_t i = 0; i <= ENDED; i++)
         TAILQ_INIT(&ledger->queues[i]);
     return ledger;
 }
@@ -102,15 +104,17 @@ void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant)
     } else if (item != NULL) {
         item->finished = true;
         if (item->queue != 0)
-            move_to_queue(ledger, item, 0);
+            move_to_queue(ledger, item, ENDED);
     }
 }
 
 static struct item *find_first_due(const struct use_ledger *ledger, int64_t now_ms)
 {
-    for (uint32_t i = 0; i < QUEUES; i++) {
+    if (use_ledger_has_urgent_record(ledger))
+        return TAILQ_FIRST(&ledger->queues[TAILQ_EMPTY(&ledger->queues[0]) ? ENDED : 0]);
+    for (uint32_t i = 1; i < QUEUES; i++) {
         struct item *item = TAILQ_FIRST(&ledger->queues[i]);
-        if (item != NULL && (i == 0 || item->due_ms <= now_ms))
+        if (item != NULL && item->due_ms <= now_ms)
             return item;
     }
     return NULL;
@@ -165,9 +169,9 @@ bool use_ledger_is_due(const struct use_ledger *ledger, int64_t now_ms)
     return find_first_due(ledger, now_ms) != NULL;
 }
 
-bool use_ledger_has_first_use(const struct use_ledger *ledger)
+bool use_ledger_has_urgent_record(const struct use_ledger *ledger)
 {
-    return !TAILQ_EMPTY(&ledger->queues[0]);
+    return !TAILQ_EMPTY(&ledger->queues[0]) || !TAILQ_EMPTY(&ledger->queues[ENDED]);
 }
 
 uint64_t use_ledger_takes(const struct use_ledger *ledger)

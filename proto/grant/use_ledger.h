@@ -2,8 +2,8 @@
  * due. Performs no I/O, and is not thread-safe.
  *
  *    first use --> queue 0 (due now) --reported--> queue 1 (2 s) --> queue 2 (4 s) ... --> queue 10 (17 min) --> again,
- *                     ^                                  |                                   or remove if unused
- *                     '------------ its grant ends ------'
+ *                                                        |                                   or remove if unused
+ *                                                        '-- its grant ends --> due now, after queue 0
  *
  * The first use of a grant is thus recorded within a second, and a grant in constant use produces few records. All
  * entries of a queue have the same delay, so each queue is sorted by due time. */
@@ -33,8 +33,8 @@ void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant);
  * true. */
 uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *uses);
 bool use_ledger_is_due(const struct use_ledger *ledger, int64_t now_ms);
-/* Returns true if the first use of some grant may not have been reported yet. */
-bool use_ledger_has_first_use(const struct use_ledger *ledger);
+/* Returns true if the first use of some grant, or the last uses of an ended grant, have not been reported yet. */
+bool use_ledger_has_urgent_record(const struct use_ledger *ledger);
 /* Returns the number of calls of use_ledger_take() so far. */
 uint64_t use_ledger_takes(const struct use_ledger *ledger);
 /* Returns the number of the call of use_ledger_take(), from 1, that returned the grant's first use. Returns UINT64_MAX

@@ -65,6 +65,9 @@ unit_programs += {
   'dispatch': [files('calls/test_dispatch.c') + store_fixture,
     [node_dep, declare_dependency(link_args: ['-Wl,--wrap=clock_boot_us,--wrap=replica_store,--wrap=replica_read',
       '-Wl,--wrap=replica_precedes_restore,--wrap=uses_count,--wrap=denials_count_check,--wrap=denials_count_call'])], '-Wno-unused-parameter'],
+  'uses': [files('handlers/test_uses.c') + store_fixture,
+    [node_dep, declare_dependency(link_args: ['-Wl,--wrap=clock_boot_us,--wrap=clock_boot_ms,--wrap=replica_store',
+      '-Wl,--wrap=replica_write,--wrap=core_call_run_again'])], '-Wno-unused-parameter'],
   'barrier-wait': [files(
     '../../../node/handlers/barrier_wait.c',
     '../../../node/handlers/barrier_response.c',

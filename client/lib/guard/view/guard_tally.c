@@ -184,7 +184,7 @@ bool guard_tally_take(struct guard_tally *tally, int64_t now_ms, struct buf *use
         return false;
     (void)use_ledger_take(tally->ledger, now_ms, uses);
     *more = use_ledger_is_due(tally->ledger, now_ms);
-    batch->through_ms = use_ledger_has_first_use(tally->ledger) ? 0 : tally->collected_ms;
+    batch->through_ms = use_ledger_has_urgent_record(tally->ledger) ? 0 : tally->collected_ms;
     batch->lost_ms = tally->lost_ms;
     pthread_mutex_unlock(&tally->lock);
     return true;
