@@ -1,5 +1,6 @@
 /* Finds the spellings of a ticket or a label. Grants.List ignores letter case and surrounding spaces in both, but
- * Grants.BulkRevoke compares bytes, so each spelling needs a revocation of its own. */
+ * Grants.BulkRevoke compares bytes, so each spelling needs a revocation of its own. That call fails with ABORTED
+ * while another spelling is live (node/handlers/bulk_spellings.h). */
 #ifndef LAPSE_CLIENT_CLI_SPELLINGS_H
 #define LAPSE_CLIENT_CLI_SPELLINGS_H
 

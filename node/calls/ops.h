@@ -114,8 +114,12 @@ struct core_wait {
     /* Private to change_wait.c. */
     struct side_effect_search search;
     core_step *respond;
+    core_step *resume; /* Continues a suspended search. */
 
-    /* Private to barrier_wait.c and barrier_response.c. */
+    /* Private to bulk_spellings.c: the position of its scan, and the generation of the store that it refers to. */
+    uint64_t cursor, store_generation;
+
+    /* Set by barrier_wait.c. */
     uint64_t barrier;
     const char *verb; /* Describes the command in a message, such as "revoked". */
     core_wait_encoder encode;

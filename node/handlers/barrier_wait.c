@@ -262,8 +262,9 @@ static lapse_result encode_bulk_revocation(struct core_call *call, const struct 
                         .replayed = call->write.repeated);
 }
 
-void barrier_wait_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome)
+void barrier_wait_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome, core_step *on_success)
 {
+    call->state.wait.on_success = on_success;
     respond_or_wait(call, outcome, "revoked", encode_bulk_revocation);
 }
 

@@ -38,9 +38,11 @@ void barrier_waits_end(struct barrier_waits *waits);
 void barrier_waits_free(struct barrier_waits *waits);
 
 /* Each function handles a command that this node has applied, and completes its call now or after the wait. The
- * responses are a MutationResponse, a BulkRevokeResponse and a ChangeResponse. */
+ * responses are a MutationResponse, a BulkRevokeResponse and a ChangeResponse. An `on_success` that is not NULL runs
+ * instead of a successful response. */
 void barrier_wait_on_mutation(struct core_call *call, const struct store_outcome *outcome);
-void barrier_wait_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome);
+void barrier_wait_on_bulk_revocation(struct core_call *call, const struct store_outcome *outcome,
+                                     core_step *on_success);
 void barrier_wait_on_change(struct core_call *call, const struct store_outcome *outcome);
 /* Waits until a barrier reaches the call's wait level, and then runs `on_success`, possibly before this function
  * returns. Any other result completes the call with an error. */

@@ -63,21 +63,23 @@ static void refuse_to_wait(struct core_call *call)
 
 /* --- Searching ---------------------------------------------------------------------------------------------------- */
 
-/* Lets the next flush continue the call's search, and schedules a flush for `due_us`. */
-static void suspend_search(struct core_call *call, int64_t due_us)
+void change_wait_suspend(struct core_call *call, core_step *resume, int64_t due_us)
 {
     struct handlers *handlers = call->handlers;
     if (handlers->changes.ended || !call->context->has_quorum) {
         refuse_to_wait(call);
         return;
     }
+    call->state.wait.resume = resume;
     LIST_INSERT_HEAD(&handlers->changes.calls, call, state.wait.in_waiters);
     handlers->changes.due_us = min_i64(handlers->changes.due_us, due_us);
 }
 
+static void continue_search(struct core_call *call);
+
 static void resume_search(struct core_call *call)
 {
-    suspend_search(call, 0);
+    change_wait_suspend(call, continue_search, 0);
 }
 
 static void continue_search(struct core_call *call)
@@ -101,7 +103,7 @@ static void continue_search(struct core_call *call)
     else if (clock_boot_us() >= wait->until_us)
         respond_as_unverified(call, LAPSE_DEADLINE_EXCEEDED, "the cluster is still evaluating grants");
     else
-        suspend_search(call, found == SIDE_EFFECT_MORE ? 0 : wait->until_us);
+        change_wait_suspend(call, continue_search, found == SIDE_EFFECT_MORE ? 0 : wait->until_us);
 }
 
 /* Below level 7, a client cannot send `wait`, because an older node would reject it. A call without that field must
@@ -149,9 +151,14 @@ static void resume_all(struct handlers *handlers, core_step *step)
     }
 }
 
+static void resume_call(struct core_call *call)
+{
+    call->state.wait.resume(call);
+}
+
 void change_waits_flush(struct handlers *handlers)
 {
-    resume_all(handlers, continue_search);
+    resume_all(handlers, resume_call);
 }
 
 void change_waits_refuse(struct handlers *handlers)

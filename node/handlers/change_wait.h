@@ -18,6 +18,10 @@
 void change_wait_on_change(struct core_call *call, const struct store_outcome *outcome);
 void change_wait_on_commit(struct core_call *call, const struct store_outcome *outcome);
 
+/* Runs `resume` in the next flush, and schedules a flush for the boot time `due_us`. Fails the call with UNAVAILABLE
+ * instead if the node is stopping or has no quorum. */
+void change_wait_suspend(struct core_call *call, core_step *resume, int64_t due_us);
+
 /* Continues the searches. Call it at the end of an iteration. */
 void change_waits_flush(struct handlers *handlers);
 /* Fails all searching calls with UNAVAILABLE. */

@@ -1,5 +1,6 @@
 /* The table of operations, and the handlers that belong to no other file. */
 #include "node/handlers/barrier_wait.h"
+#include "node/handlers/bulk_spellings.h"
 #include "node/handlers/change_wait.h"
 #include "node/handlers/handlers_internal.h"
 #include "proto/api/codec.h"
@@ -49,7 +50,7 @@ static void run_store_callback(struct core_call *call)
 
 const struct core_op_spec core_ops[CORE_OPS] = {
     [CORE_WRITE] = {.on_written = barrier_wait_on_mutation, .abandon = barrier_wait_abandon},
-    [CORE_BULK_REVOKE] = {.on_written = barrier_wait_on_bulk_revocation, .abandon = barrier_wait_abandon},
+    [CORE_BULK_REVOKE] = {.on_written = bulk_spellings_on_revocation, .abandon = barrier_wait_abandon},
     [CORE_CHANGE] = {.on_written = barrier_wait_on_change, .abandon = barrier_wait_abandon},
     [CORE_CHANGE_BASIS] = {.on_written = change_wait_on_change, .abandon = barrier_wait_abandon},
     [CORE_SET_ROLES] = {.on_written = change_wait_on_commit, .abandon = barrier_wait_abandon},

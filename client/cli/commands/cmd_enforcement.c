@@ -160,7 +160,6 @@ static void fetch_grant(struct revocation *revocation)
     lapse_grant_view_free(&view);
 }
 
-/* Stores the response in `revocation->done`. Also succeeds if the outcome is FAILED or NOT_ENDED. */
 /* Prints the progress of a committed revocation. A caller that may not read its barrier, such as a locked user, repeats
  * the call with the same request ID instead, so that the node waits for the outcome. */
 static lapse_result await_with_progress(struct revocation *revocation, struct lapse_error *error)
@@ -177,20 +176,27 @@ static lapse_result await_with_progress(struct revocation *revocation, struct la
     return result;
 }
 
-static lapse_result send_revocation(struct revocation *revocation, struct lapse_error *error)
+/* Returns `result`, or a success if the error has an outcome, whose barrier it stores in `revocation->done`. */
+static lapse_result accept_outcome(struct revocation *revocation, lapse_result result, const struct lapse_error *error)
 {
     struct lapse_change change;
-    lapse_result result = call_revoke(revocation, error);
-    if (lapse_is_ok(result) && shows_progress(revocation->outcome.cli))
-        result = await_with_progress(revocation, error);
-    if (!lapse_is_ok(result)) {
-        if (!outcome_fetch(&revocation->outcome, error, &change))
-            return result;
-        store_barrier(revocation, change.epoch, &change.barrier);
-        lapse_change_free(&change);
-    }
-    fetch_grant(revocation);
+    if (lapse_is_ok(result) || !outcome_fetch(&revocation->outcome, error, &change))
+        return result;
+    store_barrier(revocation, change.epoch, &change.barrier);
+    lapse_change_free(&change);
     return lapse_ok();
+}
+
+/* Stores the response in `revocation->done`. Also succeeds if the outcome is FAILED or NOT_ENDED, or if grants with
+ * another spelling remain, which finish_bulk_revocation revokes. */
+static lapse_result send_revocation(struct revocation *revocation, struct lapse_error *error)
+{
+    lapse_result result = accept_outcome(revocation, call_revoke(revocation, error), error);
+    if (lapse_is_ok(result) && shows_progress(revocation->outcome.cli))
+        result = accept_outcome(revocation, await_with_progress(revocation, error), error);
+    if (lapse_is_ok(result))
+        fetch_grant(revocation);
+    return result;
 }
 
 static void print_revocation(struct revocation *revocation, bool has_matched)

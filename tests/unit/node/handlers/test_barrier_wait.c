@@ -558,7 +558,7 @@ Test(barrier_wait, a_bulk_revocation_completes_after_its_scan_and_its_points)
     struct store_outcome outcome = apply_command(&command);
     bool answered;
     struct core_call *call = new_call(CORE_BULK_REVOKE, ENFORCED, 1000, &answered);
-    barrier_wait_on_bulk_revocation(call, &outcome);
+    barrier_wait_on_bulk_revocation(call, &outcome, NULL);
     expect_not(answered);
     record_receipt(outcome.revision, one, RECEIPT_ENFORCED);
     flush_barriers();
