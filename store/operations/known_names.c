@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "proto/grant/catalog.h"
+#include "proto/policy/eligibility.h"
 #include "proto/policy/names.h"
 #include "store/lookup/lock_lookup.h"
 #include "store/lookup/login_lookup.h"
@@ -137,6 +138,17 @@ static void visit_catalogs(const struct store *store, struct visiting *visiting)
     }
 }
 
+static void visit_eligible_resources(const struct store *store, struct visiting *visiting)
+{
+    const struct object *object;
+    struct eligibility eligibility;
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ELIGIBILITY, i)) != NULL; i++) {
+        CHECK(lapse_is_ok(eligibility_decode(object->value, true, &eligibility, NULL)));
+        for (uint32_t k = 0; k < eligibility.n_resources; k++)
+            visiting->visit(visiting->arg, eligibility.resources[k]);
+    }
+}
+
 /* A subtree is known if its root is locked, because the output of that lock suggests locking the subtree too. */
 static void visit_locked_root(const struct store *store, struct visiting *visiting)
 {
@@ -160,6 +172,7 @@ static void visit_resources(const struct store *store, struct visiting *visiting
     }
     visit_locked_root(store, visiting);
     visit_catalogs(store, visiting);
+    visit_eligible_resources(store, visiting);
     policies_each_resource(store, visiting->visit, visiting->arg);
 }
 

@@ -3,6 +3,7 @@ similar names."""
 
 import json
 import pathlib
+import time
 import unittest
 
 import pytest
@@ -86,6 +87,17 @@ class NoMatch(unittest.TestCase):
             self.lapse("lock", "resource", "*", *WHY)
             self.assertFalse(self.is_allowed())
             self.lapse("unlock", "resource:*")
+
+    def test_a_resource_is_known_from_an_eligibility_or_from_an_ended_grant(self):
+        eligibility = {"name": "wiki", "member": "user:dev1", "resources": ["wiki/hr", "wiki/teams/*"], "reason": "HR"}
+        expires_ms = int(time.time() + 3600) * 1000
+        self.cluster.call("operator", "Eligibilities", "Put", eligibility=eligibility | {"expires_ms": expires_ms})
+        self.lapse("revoke", self.cluster.request_active(resource="wiki/old").id, *WHY)
+        self.refused("lock", "resource", "wiki/HR", *WHY, near="wiki/hr")
+        self.refused("lock", "resource", "wiki/teams/accounting", *WHY)
+        for resource in "wiki/hr", "wiki/old":
+            self.lapse("lock", "resource", resource, *WHY)
+            self.lapse("unlock", f"resource:{resource}")
 
     def test_a_mistyped_point_is_not_locked_and_a_lock_can_be_repeated(self):
         with Point(self.cluster, "edge-eu-9"):
