@@ -268,10 +268,15 @@ static lapse_result get_subject_key(const struct pki_request *request, EVP_PKEY 
         return *key == NULL ? pki_failed(error, "cannot generate a key") : lapse_ok();
     }
     lapse_result result = pem_file_as_argument_error(pem_file_read(request->key_from, false, &bytes, error), error);
+    const struct slice text = buf_slice(&bytes);
+    if (lapse_is_ok(result))
+        result = pem_file_check_single(text, request->key_from, PEM_STRING_X509_REQ, LAPSE_INVALID_ARGUMENT, error);
     if (lapse_is_ok(result)) {
         BIO *bio = pem_bio(&bytes);
         X509_REQ *found = PEM_read_bio_X509_REQ(bio, NULL, pem_no_passphrase, NULL);
-        if (!lapse_is_ok(pki_request_key(found, key, &inner)))
+        if (found == NULL)
+            result = pem_file_fail_block(text, request->key_from, PEM_STRING_X509_REQ, LAPSE_INVALID_ARGUMENT, error);
+        else if (!lapse_is_ok(pki_request_key(found, key, &inner)))
             result = lapse_fail(error, inner.code, "%s: %s", request->key_from, inner.message);
         X509_REQ_free(found);
         BIO_free(bio);

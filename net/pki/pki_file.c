@@ -148,14 +148,19 @@ static EVP_PKEY *decrypt_key(const struct buf *pem, struct attempt *attempt)
     return key;
 }
 
+void pki_key_read_text(BIO *file, struct buf *pem)
+{
+    buf_init(pem, PKI_KEY_FILE_MAX);
+    CHECK(lapse_is_ok(buf_reserve(pem, pem->max)));
+    for (size_t n = 0; pem->len < pem->max && BIO_read_ex(file, pem->data + pem->len, pem->max - pem->len, &n) == 1;)
+        pem->len += n;
+}
+
 EVP_PKEY *pki_key_read(BIO *file, const char *passphrase)
 {
     struct attempt attempt = {.passphrase = passphrase, .is_trimmed = true};
     struct buf pem;
-    buf_init(&pem, PKI_KEY_FILE_MAX);
-    CHECK(lapse_is_ok(buf_reserve(&pem, pem.max)));
-    for (size_t n = 0; pem.len < pem.max && BIO_read_ex(file, pem.data + pem.len, pem.max - pem.len, &n) == 1;)
-        pem.len += n;
+    pki_key_read_text(file, &pem);
     EVP_PKEY *key = decrypt_key(&pem, &attempt);
     const struct slice written = slice_str(attempt.passphrase);
     /* OpenSSL's commands, and 1.0.0-rc.4 and earlier, encrypt with the whole line, including a carriage return. */

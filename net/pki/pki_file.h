@@ -8,7 +8,7 @@
 #include <openssl/evp.h>
 #include <openssl/pem.h>
 
-#include "base/result.h"
+#include "base/bytes.h"
 
 #define PKI_PATH_SIZE 4096
 
@@ -32,6 +32,8 @@ lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphra
 /* Reads a private key in PEM format, which the caller frees. An encrypted key opens with `passphrase`, trimmed
  * (base/split.h) or as it is. If `passphrase` is NULL, OpenSSL prompts for it. Returns NULL on any failure. */
 EVP_PKEY *pki_key_read(BIO *file, const char *passphrase);
+/* Reads at most 1 MiB of a key's file, which may be a pipe, into `pem`. The caller releases it with buf_wipe. */
+void pki_key_read_text(BIO *file, struct buf *pem);
 /* Reads the first line of the file `path`, or of $LAPSE_PASSPHRASE_FILE if `path` is NULL, and points `*passphrase` at
  * `line`. Sets it to NULL if neither names a file. Returns INVALID_ARGUMENT if the file cannot be opened. */
 lapse_result pki_read_passphrase(const char *path, char line[PEM_BUFSIZE], const char **passphrase,

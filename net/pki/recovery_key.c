@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "net/pki/pki_file.h"
+#include "net/tls/pem_file.h"
 
 #define STATEMENT_SIZE (LIMIT_CLUSTER + 2 * EPOCH_HASH_BYTES + 80)
 
@@ -58,6 +59,22 @@ lapse_result recovery_key_make(const char *dir, const char *passphrase, struct l
     return result;
 }
 
+static lapse_result read_public_key(BIO *file, const char *path, EVP_PKEY **key, struct lapse_error *error)
+{
+    struct buf pem;
+    pki_key_read_text(file, &pem);
+    BIO *bio = pem_bio(&pem);
+    const struct slice text = buf_slice(&pem);
+    lapse_result result = pem_file_check_single(text, path, PEM_STRING_PUBLIC, LAPSE_FAILED_PRECONDITION, error);
+    if (lapse_is_ok(result))
+        *key = PEM_read_bio_PUBKEY(bio, NULL, pem_no_passphrase, NULL);
+    if (lapse_is_ok(result) && *key == NULL)
+        result = pem_file_fail_block(text, path, PEM_STRING_PUBLIC, LAPSE_FAILED_PRECONDITION, error);
+    BIO_free(bio);
+    buf_wipe(&pem);
+    return result;
+}
+
 static lapse_result read_key(const char *path, bool is_private, const char *passphrase, EVP_PKEY **out,
                              struct lapse_error *error)
 {
@@ -67,9 +84,12 @@ static lapse_result read_key(const char *path, bool is_private, const char *pass
         ERR_clear_error();
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot read %s: %s", path, strerror(errno));
     }
-    EVP_PKEY *key = is_private ? pki_key_read(file, passphrase) : PEM_read_bio_PUBKEY(file, NULL, NULL, NULL);
+    EVP_PKEY *key = is_private ? pki_key_read(file, passphrase) : NULL;
+    const lapse_result result = is_private ? lapse_ok() : read_public_key(file, path, &key, error);
     BIO_free(file);
     ERR_clear_error();
+    if (!lapse_is_ok(result))
+        return result;
     if (key == NULL || EVP_PKEY_get_id(key) != EVP_PKEY_ED25519) {
         EVP_PKEY_free(key);
         return lapse_fail(

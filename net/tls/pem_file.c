@@ -9,7 +9,10 @@
 #include <openssl/pem.h>
 
 #include "base/private_file.h"
+#include "base/split.h"
 #include "net/tls/limits.h"
+
+#define BEGIN "-----BEGIN "
 
 static lapse_result read_fd(int fd, const char *path, bool secret, struct buf *out, struct lapse_error *error)
 {
@@ -69,6 +72,54 @@ int pem_no_passphrase(char *buffer, int size, int writing, void *arg)
     return -1;
 }
 
+/* Returns the number of the first line after line `after` that has `first` and, behind it, `second`. Returns 0 if there
+ * is none. Lines that start with "#" are skipped. */
+static unsigned find_line(struct slice text, unsigned after, const char *first, const char *second)
+{
+    struct slice line;
+    for (unsigned number = 1; split_next(&text, '\n', &line); number++) {
+        const uint8_t *at = line.len == 0 ? NULL : memmem(line.data, line.len, first, strlen(first));
+        if (number > after && at != NULL && line.data[0] != '#' &&
+            memmem(at, (size_t)(line.data + line.len - at), second, strlen(second)) != NULL)
+            return number;
+    }
+    return 0;
+}
+
+lapse_result pem_file_fail_block(struct slice text, const char *path, const char *label, enum lapse_code code,
+                                 struct lapse_error *error)
+{
+    const unsigned line = find_line(text, 0, BEGIN, label);
+    if (line == 0)
+        return lapse_fail(error, code,
+                          "%s:1: the file has no PEM block of the type %s; check that it is the right file, and that "
+                          "it is neither DER nor UTF-16",
+                          path, label);
+    return lapse_fail(error, code,
+                      "%s:%u: this PEM block is indented, incomplete or damaged; copy it again, with its line breaks",
+                      path, line);
+}
+
+lapse_result pem_file_check_single(struct slice text, const char *path, const char *label, enum lapse_code code,
+                                   struct lapse_error *error)
+{
+    const unsigned second = find_line(text, find_line(text, 0, BEGIN, label), BEGIN, label);
+    if (second == 0)
+        return lapse_ok();
+    return lapse_fail(error, code, "%s:%u: a second %s would have no effect; keep only one of them", path, second,
+                      label);
+}
+
+static lapse_result fail_key(struct slice text, const char *path, struct lapse_error *error)
+{
+    const unsigned line = find_line(text, 0, "ENCRYPTED", "");
+    if (line == 0)
+        return pem_file_fail_block(text, path, "PRIVATE KEY", LAPSE_UNAVAILABLE, error);
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "%s:%u: the private key must be unencrypted; use the output of `openssl pkey -in FILE`", path,
+                      line);
+}
+
 lapse_result pem_file_key(const char *path, EVP_PKEY **key, struct lapse_error *error)
 {
     struct buf bytes;
@@ -77,11 +128,8 @@ lapse_result pem_file_key(const char *path, EVP_PKEY **key, struct lapse_error *
         BIO *bio = pem_bio(&bytes);
         EVP_PKEY *read = PEM_read_bio_PrivateKey(bio, NULL, pem_no_passphrase, NULL);
         BIO_free(bio);
-        static const char encrypted[] = "ENCRYPTED";
-        const bool is_encrypted = bytes.len > 0 && memmem(bytes.data, bytes.len, encrypted, strlen(encrypted)) != NULL;
         if (read == NULL)
-            result = lapse_fail(error, is_encrypted ? LAPSE_INVALID_ARGUMENT : LAPSE_UNAVAILABLE,
-                                "%s contains no unencrypted PEM private key", path);
+            result = fail_key(buf_slice(&bytes), path, error);
         else
             *key = read;
     }

@@ -18,6 +18,13 @@ lapse_result pem_file_read(const char *path, bool secret, struct buf *out, struc
 /* Reads a private key, with the checks for a secret file; the caller frees it. Fails like pem_file_read, with
  * INVALID_ARGUMENT for an encrypted key, or with UNAVAILABLE if the file has no complete key. */
 lapse_result pem_file_key(const char *path, EVP_PKEY **key, struct lapse_error *error) LAPSE_MUST_USE;
+/* Fails with `code`, and explains why OpenSSL has read no block from `text`, the content of the file `path`. `label` is
+ * the end of the block's label, such as "PUBLIC KEY". The message begins with "FILE:LINE: ". */
+lapse_result pem_file_fail_block(struct slice text, const char *path, const char *label, enum lapse_code code,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+/* Fails in the same way if `text` has a second block with this label, which OpenSSL would ignore. */
+lapse_result pem_file_check_single(struct slice text, const char *path, const char *label, enum lapse_code code,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Returns `result`, with UNAVAILABLE replaced by INVALID_ARGUMENT, also in `error`, which may be NULL. Commands and
  * liblapse use it, because there UNAVAILABLE means that no node has responded. */
 lapse_result pem_file_as_argument_error(lapse_result result, struct lapse_error *error) LAPSE_MUST_USE;

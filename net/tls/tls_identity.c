@@ -13,6 +13,7 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
+#include "base/split.h"
 #include "net/tls/certificate.h"
 #include "net/tls/certificate_file.h"
 #include "net/tls/login_uri.h"
@@ -122,19 +123,6 @@ static lapse_result load_authorities(struct tls_identity *identity, const char *
     return result;
 }
 
-static struct slice trim_line(struct slice line)
-{
-    const struct slice byte_order_mark = slice_str("\xef\xbb\xbf");
-    if (slice_starts_with(line, byte_order_mark))
-        line = slice_skip(line, byte_order_mark.len);
-    line.len = slice_find(line, '#');
-    while (line.len > 0 && strchr(" \t\r", line.data[line.len - 1]) != NULL)
-        line.len--;
-    while (line.len > 0 && strchr(" \t\r", line.data[0]) != NULL)
-        line = slice_skip(line, 1);
-    return line;
-}
-
 static lapse_result add_denied(struct tls_identity *identity, struct slice word, const char *path, unsigned number,
                                struct lapse_error *error)
 {
@@ -168,7 +156,8 @@ static lapse_result parse_deny_list(struct tls_identity *identity, struct slice 
 {
     lapse_result result = lapse_ok();
     for (unsigned number = 1; text.len > 0; number++) {
-        const struct slice word = trim_line(slice_cut(&text, '\n'));
+        struct slice line = slice_cut(&text, '\n');
+        const struct slice word = split_trim(slice_cut(&line, '#'));
         /* Continue after an invalid line, because update_trust applies the valid ones. */
         const lapse_result added = add_denied(identity, word, path, number, lapse_is_ok(result) ? error : NULL);
         result = lapse_is_ok(result) ? added : result;

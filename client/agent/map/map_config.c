@@ -3,6 +3,8 @@
 #include "client/agent/map/map.h"
 #include "client/agent/map/request_attributes.h"
 
+#include <fnmatch.h>
+
 #include "base/check.h"
 #include "proto/grant/grant.h"
 
@@ -16,13 +18,13 @@ static bool parse_method(struct slice text, bool any, char out[LIMIT_ACTION + 1]
     return text.len > 0 && agent_method_parse(text, out, LIMIT_ACTION + 1);
 }
 
-/* Returns true for a list of paths, for alternatives and for dot segments. No request matches them, so the requests
- * that the map should protect would reach a later map. */
+/* Returns true for a list of paths, for the syntax of routers and regular expressions, and for dot segments. The
+ * requests that the map should protect do not match them, and would reach a later map. */
 static bool is_unmatchable_path(const char *path)
 {
-    static const char *const parts[] = {" /", ",/", "|", "/./", "/../"};
-    for (size_t i = 0; i < ARRAY_LEN(parts); i++)
-        if (strstr(path, parts[i]) != NULL)
+    static const char *const patterns[] = {"*[ ,]/*", "*\u00A0/*", "*[|{}\t]*", "*$", "*/./*", "*/../*", "*/.", "*/.."};
+    for (size_t i = 0; i < ARRAY_LEN(patterns); i++)
+        if (fnmatch(patterns[i], path, 0) == 0)
             return true;
     return false;
 }
@@ -97,7 +99,14 @@ static lapse_result set_subject(const struct setting *setting, const char *value
     char sample[LIMIT_AGENT_TEMPLATE + 1];
     const struct agent_map *map = config;
     const lapse_result result = set_template(setting, value, config, error);
-    return lapse_is_ok(result) ? principal_validate(format_sample(&map->subject, sample), "the name", error) : result;
+    if (!lapse_is_ok(result))
+        return result;
+    const struct slice name = format_sample(&map->subject, sample);
+    if (fnmatch("*$[A-Za-z(]*", sample, 0) == 0 || strchr(sample, '{') != NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "this is not the syntax of a variable, so all requests would have the same subject; write a "
+                          "variable as in user:${header:X-Forwarded-User}");
+    return principal_validate(name, "the name", error);
 }
 
 static lapse_result set_resource(const struct setting *setting, const char *value, void *config,

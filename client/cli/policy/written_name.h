@@ -6,8 +6,8 @@
 
 #include "base/bytes.h"
 
-/* Returns INVALID_ARGUMENT if `name` is a list of names, if it is enclosed in quotes that YAML does not recognize, or
- * if its prefix "group:" is in another letter case. A group's name may contain commas, as an LDAP name does. */
+/* Returns INVALID_ARGUMENT if `name` is a list of names, if it has quotes that YAML does not recognize, or if its
+ * prefix is a misspelling of "user:", "group:" or "spiffe:". A group's name may contain commas, as in LDAP. */
 lapse_result written_name_check(struct slice name, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

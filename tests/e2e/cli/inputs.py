@@ -7,13 +7,14 @@ import hmac
 import itertools
 import json
 import re
+import runpy
 import shutil
 import signal
 import sys
 from collections.abc import Callable
 
 from tests.e2e.cli.input_forms import BOM, FILE_FORMS, VALUE_FORMS, append, replace
-from tests.support.harness import LAPSE, LAPSED, ROOT, eventually, principal, run
+from tests.support.harness import BUILD, LAPSE, LAPSED, ROOT, eventually, principal, run
 from tests.support.login_cluster import Person
 
 JOBS = {"name": "jobs", "when": [{"claim": "sub", "pattern": "*"}], "identity": "ci/{sub}", "new_key": True}
@@ -103,6 +104,11 @@ def lapse(*args, **options):
     return lambda site, given: site.lapse(*(arg.format(given, dir=site.dir) for arg in args), **options)
 
 
+def check_config(command):
+    """Returns a `use` that starts a service's own program, which takes half as long as starting it through lapse."""
+    return lambda site, path: site.run(LAPSE.with_name(f"lapse-{command}"), "--config", path, "--check-config")
+
+
 def files(*names):
     return lambda site: site.read(*names)
 
@@ -133,7 +139,7 @@ def quote_last_value(text):
     return re.sub(r"= (.*)\n$", r"= '\1'\n", text)
 
 
-def configuration(name, readers, clean, use, rejects=None, **more):
+def configuration(name, readers, clean, use, rejects=None, prints_settings=False, **more):
     same = {
         "no spaces": replace(" = ", "="),
         "colons": replace(" = ", ": "),
@@ -147,7 +153,7 @@ def configuration(name, readers, clean, use, rejects=None, **more):
         "a setting after its section": (lambda text: re.sub(r"\]\n(?!(.|\n)*\[)", "] ", text), "text after"),
         "an upper-case key": (lambda text: re.sub(r".*\n$", lambda line: line[0].upper(), text), "unknown setting"),
     } | (rejects or {})
-    spoil = append("nonsense = 1\n")
+    spoil = None if prints_settings else append("nonsense = 1\n")
     return Input(
         name,
         readers,
@@ -165,7 +171,7 @@ def configuration(name, readers, clean, use, rejects=None, **more):
 def use_applications(site, path):
     """The console has no flag that only checks, so an invalid URL stops it after it has read the file."""
     try:
-        site.lapse("console", "--applications", path, "--public", "invalid")
+        site.run(LAPSE.with_name("lapse-console"), "--applications", path, "--public", "invalid")
     except Rejected as error:
         if "invalid --public URL" not in str(error):
             raise
@@ -177,6 +183,26 @@ def use_profiles(site, path):
     return site.lapse("profile", "list", "--output", "json", XDG_CONFIG_HOME=str(site.dir / "profiles"))
 
 
+PAM_MODULE = BUILD / "client/integrations/pam/pam_lapse.so"
+# Checks the account of dev1 with the service `input` of a directory. The flag 0x20 copies the log to standard error.
+PAM_CLIENT = """\
+import ctypes, sys
+ctypes.CDLL(None).openlog(None, 0x20, 0)
+pam, handle, converse = ctypes.CDLL("libpam.so.0"), ctypes.c_void_p(), ctypes.CFUNCTYPE(ctypes.c_int)(lambda: 19)
+conversation = (ctypes.c_void_p * 2)(ctypes.cast(converse, ctypes.c_void_p))
+if pam.pam_start_confdir(b"input", b"dev1", conversation, sys.argv[1].encode(), ctypes.byref(handle)) == 0:
+    pam.pam_acct_mgmt(handle, 0)
+"""
+
+
+def use_pam_service(site, path):
+    """Returns the check that the module would send to the agent, which it logs because no agent is listening."""
+    log = run(sys.executable, "-S", "-c", PAM_CLIENT, path.parent, errors="replace").stderr
+    if "denied: subject" not in log:
+        raise Rejected(log)
+    return set(re.findall(r"denied: (subject .*)", log))
+
+
 CONFIGURATION_FILES = [
     configuration(
         "lapsed.conf",
@@ -184,18 +210,25 @@ CONFIGURATION_FILES = [
         "[node]\nid = 1\n[login]\nendpoints = a.example:7400\n[log]\nlevel = warn\n",
         lambda site, path: site.run(LAPSED, "--config", path, "--print-config"),
         {"an endpoint without a port": (replace(":7400", ""), "is not host:port")},
+        prints_settings=True,
     ),
     configuration(
         "agent.conf",
         "client/agent/config/config.c client/point/config.c",
         AGENT,
-        lapse("agent", "--config", "{}", "--check-config"),
+        check_config("agent"),
         {
             "a second path": (append("match.path = /billing/*\n"), "is set twice"),
             "a copied map": (append("[map admin]\nmatch.path = /billing/*\n"), "is set twice"),
             "a copied map with spaces": (append("[map  admin ]\nmatch.path = /billing/*\n"), "is set twice"),
             "a quoted name": (replace("[map admin]", '[map "admin"]'), "part of the name"),
             "a list of paths": (replace("/admin/*", "/admin, /billing"), "one map for each path"),
+            **{
+                f"the path {path!r}": (replace("/admin/*", path), "one map for each path")
+                for path in ("/admin\t/billing", "/admin\u00a0/billing", "/admin/{id}/*", "/admin$", "/admin/..")
+            },
+            "a variable of nginx": (replace("${header:X-Forwarded-User}", "$remote_user"), "syntax of a variable"),
+            "a variable without its dollar sign": (replace("${", "{"), "syntax of a variable"),
             "a host with a port": (replace("a.example", "a.example:8443"), "without a port"),
             "no methods": (append("match.method =\n"), "such as GET"),
             "a quoted variable": (replace("${header:X-Forwarded-User}", '"${header:X-Forwarded-User}"'), "quote"),
@@ -208,7 +241,7 @@ CONFIGURATION_FILES = [
         "proxy.conf",
         "client/integrations/proxy/config.c",
         PROXY,
-        lapse("proxy", "--config", "{}", "--check-config"),
+        check_config("proxy"),
         {
             "a second resource": (append("resource = db/other\n"), "is set twice"),
             "a second role": (append("role.read = orders_write\n"), "is set twice"),
@@ -222,7 +255,7 @@ CONFIGURATION_FILES = [
         "probe.conf",
         "client/integrations/probe/config.c",
         PROBE,
-        lapse("probe", "--config", "{}", "--check-config"),
+        check_config("probe"),
         {"two addresses": (append("server = other\n"), "is set twice")},
         needs="probe",
     ),
@@ -230,7 +263,7 @@ CONFIGURATION_FILES = [
         "mcp.conf",
         "client/integrations/mcp/config.c",
         GATEWAY,
-        lapse("mcp", "--config", "{}", "--check-config"),
+        check_config("mcp"),
         {"a copied tool with a space": (append("[tool rm ]\naction = call\n"), "is set twice")},
         needs="mcp",
     ),
@@ -254,6 +287,19 @@ CONFIGURATION_FILES = [
         needs="console",
     ),
     configuration("profiles", "client/cli/profile.c", "[main]\nendpoints = a.example:7400\n", use_profiles),
+    Input(
+        "arguments of pam_lapse",
+        "client/integrations/pam/arguments.c",
+        lambda site: f"account required {PAM_MODULE} socket={site.dir}/absent timeout_ms=100 "
+        "subject=user:%u action=sudo resource=host/web1\n",
+        use_pam_service,
+        "unterminated blank-lines trailing-spaces indented twice",
+        {"a continued line": replace(" action=", " \\\n  action=")},
+        {"a repeated argument": (replace("\n", " action=login\n"), "action= is given twice")},
+        names_line=False,
+        needs="pam",
+        upgrade_rule="check_pam_service -",
+    ),
 ]
 
 # --- Plans ------------------------------------------------------------------------------------------------------------
@@ -330,6 +376,7 @@ rules:
     requesters:
       - user:dev1
       - group:CN=Contractors,OU=Groups
+      - group:urn:example:group:staff
     resources: [db/payments]
   - name: others
     requesters: ["*"]
@@ -382,6 +429,13 @@ DOCUMENTS = [
         {
             "two names in one item": (replace("user:dev1", "user:dev1,user:dev2"), LIST),
             "two names without a prefix": (replace("user:dev1", "dev1;dev2"), LIST),
+            "two names with a bar": (replace("user:dev1", "user:dev1|user:dev2"), LIST),
+            "two names with a full-width comma": (replace("user:dev1", "user:dev1\uff0cuser:dev2"), LIST),
+            "quotes after the prefix": (replace("dev1", "\u201cdev1\u201d"), "contains its quotes"),
+            **{
+                name: (replace("user:dev1", name), "misspelt kind")
+                for name in ("users:dev1", "groups:dba", "SPIFFE://example.org/user/dev1")
+            },
             "a trailing comma": (replace("user:dev1", "user:dev1,"), LIST),
             "two groups in one item": (replace("user:dev1", "group:a, group:b"), LIST),
             "an indented item": (replace("      - group", "        - group"), LIST),
@@ -574,8 +628,10 @@ def use_passphrase(site, path):
 
 
 def use_synchronizer_secret(site, path):
-    read = "import pathlib, runpy, sys; print(runpy.run_path(sys.argv[1])['read_secret'](pathlib.Path(sys.argv[2])))"
-    return site.run(sys.executable, "-c", read, ROOT / "dist/keycloak/lapse-keycloak-sync", path)
+    try:
+        return runpy.run_path(ROOT / "dist/keycloak/lapse-keycloak-sync")["read_secret"](path)
+    except ValueError as error:
+        raise Rejected(error) from error
 
 
 SECRETS = [
@@ -598,7 +654,6 @@ SECRETS = [
         use_issuer_keys,
         "crlf bom",
         omits="unterminated blank-lines trailing-spaces indented cr last-line-twice joined",  # As for the claims.
-        names_line=False,
     ),
     secret(
         "a webhook's secret",
@@ -627,16 +682,7 @@ SECRETS = [
         lapse("mcp", "--name", "a", "--to", "http://127.0.0.1:1/", "--secret-file", "{}", "--check-config"),
         needs="mcp",
     ),
-    Input(
-        "the synchronizer's secrets",
-        "dist/keycloak/lapse-keycloak-sync",
-        SECRET + "\n",
-        use_synchronizer_secret,
-        "crlf bom indented",
-        rejects={"a second line": (append("another\n"), "not one line")},
-        omits="unterminated blank-lines trailing-spaces no-break-space cr last-line-twice joined",  # To save time.
-        names_line=False,
-    ),
+    secret("the synchronizer's secrets", "dist/keycloak/lapse-keycloak-sync", SECRET + "\n", use_synchronizer_secret),
     Input(
         "a passphrase",
         "client/cli/passphrase.c net/pki/pki_file.c bench/lapse/credentials.c",
@@ -716,22 +762,28 @@ CERTIFICATES = [
         "net/tls/pem_file.c",
         files("pki/operator.key"),
         lapse("whoami", "--key", "{}"),
-        names_line=False,
+        rejects={"a lost end": (lambda text: f"# The key.\n{text[:-40]}", "input:2: this PEM block is")},
     ),
     pem(
         "signing request",
         "net/pki/pki.c",
         lambda site: run("openssl", "req", "-new", "-key", site.pki / "dev1.key", "-subj", "/CN=a").stdout,
         use_request,
-        names_line=False,
+        rejects={"a second request": (FILE_FORMS["twice"], "a second CERTIFICATE REQUEST")},
     ),
-    pem("recovery key", "net/pki/recovery_key.c", other_public_key, use_recovery_key, names_line=False),
+    pem(
+        "recovery key",
+        "net/pki/recovery_key.c",
+        other_public_key,
+        use_recovery_key,
+        rejects={"a second key": (FILE_FORMS["twice"], "input:4: a second PUBLIC KEY")},
+    ),
     Input(
         "deny list",
         "net/tls/tls_identity.c",
         lambda site: thumbprint(site) + "spiffe://example.org/user/dev3\n",
         lambda site, path: site.check_node(tls_deny_list=path),
-        f"{LINES} twice last-line-twice",
+        f"{LINES} no-break-space twice last-line-twice",
         spoil=append("nonsense\n"),
     ),
 ]

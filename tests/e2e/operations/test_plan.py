@@ -210,7 +210,7 @@ class Plan(unittest.TestCase):
         refused = run(
             LAPSE, "pki", "issue", "user/dev1", "--dir", pki, "--request", pki / "ca.pem", env=env, check=False
         )
-        self.assertIn("not a PKCS #10 certificate request", refused.stderr)
+        self.assertIn("ca.pem:1: the file has no PEM block of the type CERTIFICATE REQUEST", refused.stderr)
 
 
 class Replacement(unittest.TestCase):
