@@ -249,6 +249,39 @@ static void print_assumption(const struct cli *cli)
           select_note_stream(cli));
 }
 
+/* The enforcement points whose exposures the cluster attests automatically. */
+struct attesting_points {
+    char first[LIMIT_POINT_ID + 1]; /* The ID of the first point, or "". */
+    bool has_others;
+};
+
+static lapse_result note_attesting_point(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct attesting_points *points = arg;
+    const struct lapse_point *point = item;
+    (void)now_ms, (void)error;
+    if (point->max_work_ms != 0 && points->first[0] == '\0')
+        (void)snprintf(points->first, sizeof points->first, "%s", point->id);
+    points->has_others |= point->max_work_ms != 0 && strcmp(points->first, point->id) != 0;
+    return lapse_ok();
+}
+
+/* The cluster removes an exposure when it attests it, so a later command can only report that this may have happened.
+ * Prints nothing if the caller may not list enforcement points. */
+static void print_automatic_attestations(struct cli *cli)
+{
+    const struct lapse_list_points_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    const uint32_t timeout_ms = cli->timeout_ms;
+    struct attesting_points points = {.first = ""};
+    cli->timeout_ms = (uint32_t)min_i64(timeout_ms, DETAILS_TIMEOUT_MS);
+    (void)lapse_is_ok(cli_list_each(cli, &cli_points, &args, note_attesting_point, &points, NULL));
+    cli->timeout_ms = timeout_ms;
+    if (points.first[0] != '\0')
+        output_escaped(select_note_stream(cli),
+                       "Attested, not verified: any earlier work at %s%s has stopped within its max-work-ms.\n",
+                       points.first, points.has_others ? " and other enforcement points" : "");
+}
+
 void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *view)
 {
     FILE *out = select_note_stream(cli);
@@ -491,6 +524,8 @@ int outcome_finish(struct cli_outcome *outcome, const struct lapse_barrier *barr
         outcome_print_exposures(outcome->cli, &outcome->view);
     else if (barrier->assumed)
         print_assumption(outcome->cli);
+    if (outcome->covers_person && outcome->is_required && code == CLI_OK)
+        print_automatic_attestations(outcome->cli);
     print_details(outcome, barrier);
     lapse_barrier_view_free(&outcome->view);
     if (code == CLI_OK)

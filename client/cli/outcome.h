@@ -16,6 +16,8 @@ struct cli_outcome {
     bool is_required;
     /* outcome_print_json and outcome_finish also print the access that remains. */
     bool lists_remaining;
+    /* The command ends all access of a person, so its success also covers the work of that person's earlier grants. */
+    bool covers_person;
     bool is_verification;           /* The barrier has ended no access, so the output omits the supervised units. */
     bool waits;                     /* --wait was given. */
     struct lapse_error failure;     /* The call's error; LAPSE_OK if it succeeded. */

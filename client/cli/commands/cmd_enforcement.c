@@ -223,6 +223,7 @@ static int report_revocation(struct revocation *revocation)
     struct cli *cli = outcome->cli;
     struct lapse_barrier *barrier = &revocation->done.barrier;
     outcome->lists_remaining = true;
+    outcome->covers_person = revocation->is_bulk && cli_given(cli, "person");
     outcome_await(outcome, barrier);
     /* The number of grants is final as soon as the barrier has a revision. */
     const bool has_matched = !revocation->is_bulk || barrier->revision == 0 || barrier->grants > 0 ||

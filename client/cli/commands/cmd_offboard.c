@@ -156,6 +156,7 @@ static int cmd_offboard(struct cli *cli)
     const lapse_result result = lapse_offboard(cli->client, &args, cli->timeout_ms, &change, &error);
     if (!lapse_is_ok(result) && !outcome_fetch(&outcome, &error, &change))
         return cli_fail(&error);
+    outcome.covers_person = true;
     outcome_await(&outcome, &change.barrier);
     evidence.bulk_revocation_id = change.revision;
     code = lapse_is_ok(find_lock(cli, &evidence, change.time_ms, &since, &error)) ? CLI_OK : cli_fail(&error);

@@ -480,6 +480,11 @@ class Url(unittest.TestCase):
         revoke(grant, 7)
         eventually("the cluster attests the exposure", lambda: not cluster.exposures("mcp-brief"))
         cluster.lapse("dev1", "barrier", grant)
+        # The cluster no longer has the exposure, so the output is the same for every user.
+        locked = cluster.lapse("operator", "lock", "subject", "user:leaver1", "--reason", "left", "--yes")
+        offboarded = cluster.lapse("operator", "offboard", "user:leaver2", "--reason", "left", "--yes")
+        for done in locked, offboarded:
+            self.assertIn("Attested, not verified: any earlier work at mcp-brief has stopped", done.stdout)
 
     def test_G5_revocation_also_reports_a_call_that_was_cancelled_earlier(self):
         grant, _ = self.begin("before")
