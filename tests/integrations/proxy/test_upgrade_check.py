@@ -34,9 +34,9 @@ class Upgrade(ProxyCase):
     def setUp(self):
         self.installed.write("installed", {})
 
-    def check(self):
+    def check(self, **variables):
         """Returns the script's error output, which must be empty exactly if the script succeeds."""
-        environment = os.environ | {"DPKG_ROOT": str(self.root)}
+        environment = os.environ | {"DPKG_ROOT": str(self.root)} | variables
         done = run(ROOT / "debian/lapse-client.preinst", "upgrade", env=environment, check=False)
         self.assertEqual((done.returncode, done.stdout), (1 if done.stderr else 0, ""), done.stderr)
         return done.stderr
@@ -75,8 +75,8 @@ class Upgrade(ProxyCase):
         self.server.sql("create policy hidden on orders as restrictive to orders_read using (true)")
         self.addCleanup(self.server.sql, "drop policy hidden on orders")
         refusal = self.check()
-        if major_version() not in (16, 17):  # The previous release does not report the server's version.
-            self.assertEqual("policy hidden on table" in refusal, major_version() >= 18, refusal)
+        self.assertEqual("policy hidden on table" in refusal, major_version() >= 18, refusal)
+        self.assertEqual(self.check(LAPSE_ROW_POLICIES_CHECKED="yes"), "")
 
     def test_G11_settings_that_session_roles_have_ignored_stop_the_upgrade(self):
         self.installed.write("installed", {"session-roles": "yes"})
