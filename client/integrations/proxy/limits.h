@@ -30,6 +30,11 @@
 /* Number of one user's unused session roles with objects, at which the proxy rejects that user's logins for the action.
  * From PostgreSQL 16, each role slows down the control role's statements. */
 #define LIMIT_SESSION_ROLES_LEFT 32u
+/* The same number for all of the user's unused session roles. Another user can keep these from being dropped, so the
+ * limit applies only when the roles would otherwise slow down all logins. */
+#define LIMIT_SESSION_ROLES_UNUSED 1000u
+/* Maximum number of session roles that one user's session may lock, which keeps them from being dropped. */
+#define LIMIT_SESSION_ROLES_LOCKED 32u
 /* Time after which a session yields the loop to other users, at the end of its current message or line. */
 #define LIMIT_PROXY_SLICE_US 500
 /* Time that all sessions together get in one iteration of the loop for new input, and again for deferred work. */

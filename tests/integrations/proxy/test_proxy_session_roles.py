@@ -214,6 +214,9 @@ class SessionRoles(ProxyCase):
         )
         pins = f"grant select on large object 4711 to {pinned.role}, {bystander.role};"
         self.assertEqual(owner.ask(f"{pins} alter default privileges grant select on tables to {pinned.role}"), "")
+        self.assertEqual(owner.ask(f"grant update on large object 4711 to {bystander.role} with grant option"), "")
+        regrant = f"set role none; grant update on large object 4711 to {pinned.role}; reset role"
+        self.assertEqual(bystander.ask(regrant), "")
         self.close(pinned)
         self.wait_for_roles(bystander, owner)
         self.assertTrue(*self.revoked(grant))
@@ -258,6 +261,31 @@ class SessionRoles(ProxyCase):
         self.run_as("lapse_proxy", re.search(r"as lapse_proxy: (.*)", output)[1])
         self.assertEqual(proxy.psql("write", "table orders").stdout, "new\n")
         self.assert_repaired(owner.role)
+
+        create = f"execute 'create role {owner.role[:-16]}' || to_hex(i)"
+        self.server.sql(f"do $$begin for i in 32..1000 loop {create}; end loop; end$$")
+        self.assertIn("1000 roles of your earlier sessions could not be dropped", proxy.psql("write", "").stderr)
+        self.assertEqual(proxy.psql("write", "table orders", person="dev2").stdout, "new\n")
+
+    def test_G8_a_session_that_locks_too_many_roles_is_terminated_and_not_the_user_of_the_roles(self):
+        proxy, _ = self.start_proxy(), self.grant("write")
+        bystander, locker = self.connect_bystander(proxy), self.connect(proxy)
+        self.assertEqual(locker.ask("begin; select lo_create(4711)"), "4711")
+
+        def lock_roles(first, last):
+            """Adds unused roles of the bystander. They get their membership last, so that none is dropped too early."""
+            roles = ", ".join(f"{bystander.role[:-16]}{i:x}" for i in range(first, last + 1))
+            self.run_as("lapse_proxy", "".join(f"create role {role};" for role in roles.split(", ")))
+            self.assertEqual(locker.ask(f"grant select on large object 4711 to {roles}"), "")
+            self.run_as("lapse_proxy", f"grant orders_write to {roles}")
+            self.assertEqual(proxy.psql("write", "table orders", person="dev2").stdout, "new\n")
+
+        lock_roles(1, 32)
+        eventually("only the locked roles remain", lambda: len(self.roles(OF_USERS)) == 34)
+        self.assertEqual(locker.ask("select 1"), "1")
+        lock_roles(33, 33)
+        self.wait_for_roles(bystander)
+        self.assertFalse(self.is_running(locker))
 
     def assert_repaired(self, role):
         """The role's large object and table belong to the action's role, and the control role has no access."""
