@@ -116,7 +116,14 @@ add_agents() {
   local web
   machines_start "${webs[@]}"
   follow ../guides/enforcement.md "Deploy agents with a cluster plan"
+  # These machines have no web proxy, and an agent with ports denies a check that names no client connection.
+  in_plan <<'END'
+lapse points | grep '^agent-web1.* while-running  *connected '
+sed -i '/^ports = /d; s/^# termination =$/termination = none/' agent-web1.example.org/agent.conf
+END
   in_plan <<<"lapse cluster plan --out . $(printf -- "--agent '%s.example.org/web/*' " "${webs[@]:1}"); ./run.sh"
+  on_machine web1 <<<'systemctl restart lapse-agent'
+  in_plan <<<'timeout 1m sh -c "until lapse points | grep \"^agent-web1.* none  *connected \"; do sleep 0.2; done"'
   in_plan <<<'[ "$(lapse points | grep -c "^agent-.* connected ")" = 5 ] && ! ls pki/agent-*.key 2>/dev/null'
   for web in "${webs[@]}"; do
     echo '{"subject": "user:dev1", "resource": "web/reports", "action": "read"}' >"$work/$web/disk/root/check.json"
