@@ -103,6 +103,8 @@ enforces() {
 END
   on_old <<'END'
 echo 'Acquire::Retries "0";' >/etc/apt/apt.conf.d/retries
+# nginx would close the idle connection of open_connection after 75 s, which an upgrade on a busy machine exceeds.
+install -Dm 644 <(echo 'keepalive_timeout 1h;') /etc/nginx/conf.d/keepalive.conf
 cp -rT apt /var/lib/lapse-apt
 cp apt/lapse.sources /etc/apt/sources.list.d
 apt-get update
