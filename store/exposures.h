@@ -6,6 +6,7 @@
 
 #include "proto/command/exposure.h"
 
+struct point;
 struct store;
 
 /* Callback for each exposure; it returns false to stop. `cursor` identifies the exposure for pagination, has at most
@@ -14,6 +15,12 @@ typedef bool (*store_exposure_cb)(void *arg, const struct exposure *exposure, st
 
 /* Returns the number of open exposures. */
 uint32_t store_exposures_open(const struct store *store);
+/* Returns the number of those that have the kind EXPOSURE_OBSERVED. */
+uint32_t store_exposures_observed(const struct store *store);
+/* Visits the exposures of the kind EXPOSURE_OBSERVED whose scope overlaps `resource`. */
+void store_observation_list(const struct store *store, struct slice resource, store_exposure_cb visit, void *arg);
+/* Returns the EXPOSURE_OBSERVED that a registered instance has reported, or NULL. */
+const struct exposure *store_point_observation(const struct store *store, const struct point *point);
 /* Visits the open exposures that `selector` selects, grouped by principal and enforcement point. Starts after the
  * exposure with the cursor `after`, which may no longer exist, or with the first exposure if `after` is empty. The
  * visited exposure and its cursor are valid only during the callback, and its `grants_dropped` is current. With

@@ -68,6 +68,7 @@ store_sources = [
     'enforcement/exposure_search.c',
     'enforcement/exposure_summary.c',
     'enforcement/exposures.c',
+    'enforcement/observations.c',
     'enforcement/point_owners.c',
     'enforcement/probe_results.c',
     'enforcement/standing_access.c',

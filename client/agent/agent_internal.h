@@ -8,6 +8,7 @@
 #include "client/agent/http/ext_authz.h"
 #include "client/agent/http/http.h"
 #include "client/agent/limits.h"
+#include "client/agent/observe/observation.h"
 #include "client/agent/sessions/local.h"
 #include "client/point/point.h"
 
@@ -31,6 +32,7 @@ struct agent {
     const char *file;
     struct agent_config *config;
     struct agent_decider *decider;
+    struct observation *observation;
     struct worker_pool *pool; /* Runs decisions that wait for the cluster. */
     struct agent_http *http;
     struct ext_authz *ext_authz;
@@ -55,6 +57,9 @@ struct agent {
     bool stopping;
     bool helper_died; /* The agent can no longer close connections, although it registered as able to. */
 };
+
+/* Ends this process's part of the observation. Call it after the last check, and before the guard deregisters. */
+void agent_stop_observation(struct agent *agent);
 
 /* --- restart.c: the main thread ----------------------------------------------------------------------------------- */
 

@@ -156,7 +156,7 @@ const struct cli_exit_description cli_exit_descriptions[] = {
     {CLI_FAILED, "an enforcement point failed to terminate a session"},
     {CLI_NO_MATCH, "the command had no effect: a name is unknown, or nothing matched"},
     {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, "
-                    "can only request cancellation, or only checks access"},
+                    "can only request cancellation, or only checks access; or the resource is only observed"},
     {CLI_DIFFERS, "lapse diff --exit-code or lapse scim check found differences"},
     {CLI_INCOMPLETE, "only a part of the command was carried out, for example because a revocation awaits "
                      "confirmation; the message says what remains"},

@@ -21,6 +21,10 @@ static void add_subjects(struct output_table *table, const struct lapse_exposure
         output_table_strings(table, exposure->session.subject, NULL);
         return;
     }
+    if (exposure->kind == LAPSE_EXPOSURE_OBSERVED) {
+        output_table_strings(table, "any", NULL);
+        return;
+    }
     for (size_t i = 0; i < exposure->n_grants && n <= SUBJECTS_DISPLAYED; i++) {
         size_t known = 0;
         while (known < n && strcmp(subjects[known], exposure->grants[i].subject) != 0)
@@ -56,6 +60,19 @@ static const char *find_remedy(const struct lapse_exposure *exposure)
     return "fix the cause, so that the point can verify the termination";
 }
 
+static void add_observed_remedy(struct output_table *table, const struct lapse_exposure *exposure)
+{
+    if (exposure->revision != 0 || *exposure->point == '\0')
+        output_table_cell(table,
+                          "start the agent again, and enforce; or verify that no proxy depends on it and run `lapse "
+                          "exposures resolve %" PRIu64 " --reason TEXT`",
+                          exposure->id);
+    else if (exposure->cause == LAPSE_EXPOSURE_CAUSE_OBSERVING_POINT)
+        output_table_strings(table, "let the proxy enforce, and restart the agent with point.mode = enforce", NULL);
+    else
+        output_table_strings(table, "let the proxy enforce, and send it a request for each resource", NULL);
+}
+
 static void add_remedy(struct output_table *table, const struct lapse_exposure *exposure, int64_t now_ms)
 {
     const char *remedy = find_remedy(exposure);
@@ -72,7 +89,9 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
     }
     if (exposure->attest_ms != 0)
         (void)snprintf(wait, sizeof wait, "wait until %s", output_time(exposure->attest_ms, now_ms).text);
-    if (exposure->kind == LAPSE_EXPOSURE_CHECK_ONLY)
+    if (exposure->kind == LAPSE_EXPOSURE_OBSERVED)
+        add_observed_remedy(table, exposure);
+    else if (exposure->kind == LAPSE_EXPOSURE_CHECK_ONLY)
         output_table_strings(
             table, "close the sessions at the resource; this applies until an hour after a grant's end", NULL);
     else
@@ -93,8 +112,9 @@ static void add_exposure(struct output_table *table, const void *item, int64_t n
                          *session->resource != '\0' ? session->resource : exposure->scope, NULL);
     add_subjects(table, exposure);
     output_table_strings(table, output_time(exposure->since_ms, now_ms).text, NULL);
+    const char *label = exposure->kind == LAPSE_EXPOSURE_OBSERVED ? "; seen: " : "; presenters: ";
     output_table_cell(table, "%s%s%s%s%s", session->description, *session->description == '\0' ? "" : ": ",
-                      exposure->reason, *exposure->presenters == '\0' ? "" : "; presenters: ", exposure->presenters);
+                      exposure->reason, *exposure->presenters == '\0' ? "" : label, exposure->presenters);
     add_remedy(table, exposure, now_ms);
 }
 

@@ -429,6 +429,7 @@ bool outcome_fetch(struct cli_outcome *outcome, const struct lapse_error *error,
     if (error->code != LAPSE_ABORTED || !error_has_outcome(error))
         return false;
     outcome->failure = *error;
+    outcome->is_required = true; /* A call with --until received fails only if the access is merely observed. */
     const lapse_result result = refresh_view(outcome, error->barrier_id, outcome->cli->timeout_ms, NULL);
     restore_last_call(outcome);
     if (!lapse_is_ok(result))
@@ -463,6 +464,7 @@ bool outcome_is_check_only(const struct cli_outcome *outcome)
 /* What a command prints in addition to its outcome. */
 struct details {
     uint32_t supervised_units;
+    json_t *observed;  /* The result of supervision_describe_observed, or NULL. The caller releases it. */
     json_t *remaining; /* NULL if the command lists no remaining access. The caller releases it. */
 };
 
@@ -485,6 +487,7 @@ static struct details fetch_details(const struct cli_outcome *outcome, const str
         details.remaining = remaining_describe(lapse_is_ok(result) ? &view.remaining : NULL);
     if (lapse_is_ok(result)) {
         details.supervised_units = view.supervised_units;
+        details.observed = supervision_describe_observed(view.observed, view.n_observed);
         lapse_barrier_view_free(&view);
     }
     return details;
@@ -497,6 +500,8 @@ void outcome_print_json(struct cli_outcome *outcome, const struct codec_message 
     const struct details details = fetch_details(outcome, barrier);
     if (details.supervised_units != 0)
         json_object_set_new(json, "supervision", supervision_describe(details.supervised_units));
+    if (details.observed != NULL)
+        json_object_set_new(json, "observed", details.observed);
     if (details.remaining != NULL)
         json_object_set_new(json, "remaining", details.remaining);
     output_json_line(outcome->cli->out, json);
@@ -511,6 +516,8 @@ static void print_details(const struct cli_outcome *outcome, const struct lapse_
     const struct details details = fetch_details(outcome, barrier);
     if (cli_output(cli) == CLI_TABLE)
         supervision_print(cli->out, details.supervised_units);
+    supervision_print_observed(select_note_stream(cli), details.observed);
+    json_decref(details.observed);
     if (details.remaining != NULL)
         remaining_print(cli_output(cli) == CLI_TABLE ? cli->out : stderr, details.remaining);
     json_decref(details.remaining);

@@ -42,7 +42,7 @@ void outcome_await(struct cli_outcome *outcome, struct lapse_barrier *barrier);
  * report. */
 bool outcome_is_check_only(const struct cli_outcome *outcome);
 /* Prints the command's response as JSON. The object also has the member "supervision" if an enforcement point has
- * declared its supervised unit, and "remaining" with `lists_remaining`. */
+ * declared its supervised unit, "observed" if a resource is only observed, and "remaining" with `lists_remaining`. */
 void outcome_print_json(struct cli_outcome *outcome, const struct codec_message *message, const void *response,
                         const struct lapse_barrier *barrier);
 /* Prints the exposures and the error of a failed command, or the attestations on which its success depends. Releases

@@ -57,3 +57,27 @@ void supervision_print(FILE *out, uint32_t units)
     }
     fflush(out);
 }
+
+json_t *supervision_describe_observed(const struct lapse_exposure *observed, size_t n)
+{
+    json_t *list = n == 0 ? NULL : json_array();
+    for (size_t i = 0; i < n; i++)
+        json_array_append_new(list,
+                              json_pack("{s:s, s:s}", "point", observed[i].point, "resources", observed[i].scope));
+    return list;
+}
+
+void supervision_print_observed(FILE *out, const json_t *observed)
+{
+    size_t i;
+    json_t *item;
+    json_array_foreach (observed, i, item) {
+        const char *point = json_string_value(json_object_get(item, "point"));
+        if (i == 0)
+            fputc('\n', out);
+        output_escaped(out, "Only observed, so no access is denied: %s at %s.\n",
+                       json_string_value(json_object_get(item, "resources")),
+                       *point == '\0' ? "several points" : point);
+    }
+    fflush(out);
+}

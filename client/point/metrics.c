@@ -101,7 +101,8 @@ bool point_is_ready(struct enforcement_point *point, char line[METRICS_READINESS
     struct lapse_guard_status status;
     lapse_guard_get_status(point->guard, &status);
     line[0] = '\0';
-    if (status.state != LAPSE_GUARD_DECIDING) {
+    const bool needs_lease = point->ready_without_lease_ms == 0 || clock_boot_ms() < point->ready_without_lease_ms;
+    if (status.state != LAPSE_GUARD_DECIDING && needs_lease) {
         const char *reason = status.message == NULL ? "" : status.message;
         cstr_append(line, METRICS_READINESS_SIZE, "not ready: %s%s%s", lapse_guard_state_name(status.state),
                     *reason == '\0' ? "" : ": ", reason);

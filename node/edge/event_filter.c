@@ -95,6 +95,12 @@ static bool is_about_use(const struct ring_event *event)
     }
 }
 
+/* The feature level determines what a point may report. */
+static bool is_for_all_points(const struct ring_event *event)
+{
+    return event->locks || event->type == STORE_EVENT_LEVEL_RAISED;
+}
+
 /* Returns whether the event requests an action from the instance that it names. */
 static bool is_for_instance(const struct ring_event *event)
 {
@@ -114,7 +120,7 @@ enum point_interest point_filter_classify(const struct point_filter *filter, con
     const bool is_own_instance = random_id_equal(&event->instance, &filter->instance);
     if (event->type == STORE_EVENT_POINT_ENDED && is_own_instance)
         return POINT_INSTANCE_ENDED;
-    if (event->locks || (event->type == STORE_EVENT_POINT_ENDED && may_resolve(filter, event)) ||
+    if (is_for_all_points(event) || (event->type == STORE_EVENT_POINT_ENDED && may_resolve(filter, event)) ||
         (is_for_instance(event) && is_own_instance) ||
         (is_about_use(event) && scope_overlaps(filter->scope, event->resource)))
         return POINT_NEEDS_EVENT;
@@ -143,7 +149,7 @@ void point_filter_add_keys(const struct point_filter *filter, struct event_keys 
 
 static void add_event_keys_for_points(const struct ring_event *event, struct event_keys *keys)
 {
-    keys->matches_all |= event->locks;
+    keys->matches_all |= is_for_all_points(event);
     if (event->type == STORE_EVENT_POINT_ENDED || is_for_instance(event))
         add_instance_key(&event->instance, keys);
     if (event->type == STORE_EVENT_POINT_ENDED)

@@ -130,6 +130,12 @@ static bool add_summary(void *arg, const struct exposure *exposure, struct slice
     return add_summary_to(arg, API_FIELD_GET_BARRIER_RESPONSE_EXPOSURES, exposure);
 }
 
+static bool add_observation(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    (void)cursor;
+    return add_summary_to(arg, API_FIELD_GET_BARRIER_RESPONSE_OBSERVED, exposure);
+}
+
 static lapse_result encode_barrier(struct core_call *call, const struct barrier *barrier)
 {
     struct receipts receipts = {.page.call = call};
@@ -151,10 +157,14 @@ static lapse_result encode_barrier(struct core_call *call, const struct barrier 
         store_barrier_exposures(core_call_store(call), barrier->id, add_summary, &page);
     if (lapse_is_ok(page.result) && call->state.barrier.with_remaining)
         page.result = remaining_access_append(call, barrier);
-    if (!lapse_is_ok(page.result))
-        return page.result;
-    return PROTO_ENCODE(&call->response, get_barrier_response,
-                        .supervised_units = store_barrier_supervised_units(core_call_store(call), barrier->id));
+    if (lapse_is_ok(page.result))
+        page.result =
+            PROTO_ENCODE(&call->response, get_barrier_response,
+                         .supervised_units = store_barrier_supervised_units(core_call_store(call), barrier->id));
+    page.n = 0;
+    if (lapse_is_ok(page.result))
+        store_observation_list(core_call_store(call), barrier->scope, add_observation, &page);
+    return page.result;
 }
 
 static bool find_barrier(const struct core_call *call, struct barrier *barrier)

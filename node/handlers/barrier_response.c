@@ -96,6 +96,21 @@ static void name_check_only(void *arg, const struct receipt *receipt, struct sli
         name_point(arg, point, slice_str("the point only checks access and cannot terminate sessions"));
 }
 
+static bool find_observation(void *is_found, const struct exposure *exposure, struct slice cursor)
+{
+    (void)cursor;
+    *(bool *)is_found = exposure->kind == EXPOSURE_OBSERVED;
+    return exposure->kind != EXPOSURE_OBSERVED;
+}
+
+bool barrier_is_observed(const struct store *store, uint64_t id)
+{
+    bool is_found = false;
+    if (store_exposures_observed(store) > 0)
+        store_barrier_exposures(store, id, find_observation, &is_found);
+    return is_found;
+}
+
 void barrier_respond_exposed(struct core_call *call, const struct barrier *barrier)
 {
     const struct store *store = core_call_store(call);
@@ -106,10 +121,12 @@ void barrier_respond_exposed(struct core_call *call, const struct barrier *barri
     if (barrier->outcome == OUTCOME_NOT_ENDED)
         (void)store_barrier_receipts(store, barrier->id, name_check_only, &points);
     const char *text = end_names(&points.names, points.names.left_out, rest);
-    (void)lapse_fail(&call->error, LAPSE_ABORTED,
-                     "%s: %s%s. New access is denied, but existing sessions may be open: see `lapse barrier %" PRIu64
-                     "`",
-                     barrier->outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED", text, rest, barrier->id);
+    (void)lapse_fail(&call->error, LAPSE_ABORTED, "%s: %s%s. %s: see `lapse barrier %" PRIu64 "`",
+                     barrier->outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED", text, rest,
+                     barrier_is_observed(store, barrier->id)
+                         ? "Access is only observed, so even new access is allowed"
+                         : "New access is denied, but existing sessions may be open",
+                     barrier->id);
     buf_free(&points.names.text);
 }
 

@@ -14,4 +14,8 @@ void barrier_respond_untracked(struct core_call *call);
 void barrier_respond_forgotten(struct core_call *call);
 void barrier_respond_too_many(struct core_call *call);
 
+/* Returns true if an exposure of the kind EXPOSURE_OBSERVED affects the barrier `id`, so that the barrier does not even
+ * prevent new access. */
+bool barrier_is_observed(const struct store *store, uint64_t id);
+
 #endif

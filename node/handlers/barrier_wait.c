@@ -143,10 +143,12 @@ static bool try_complete(struct core_call *call, const struct barrier_waiters *w
 
     /* A completed barrier proves that every point denies access. For the wait level RECEIVED, the points'
      * acknowledgements in the leader's progress report prove the same. A point with a FAILED receipt also denies new
-     * access, because FAILED concerns only existing sessions. */
-    if (barrier.done ||
-        (wait->level == lapse_v1_WaitLevel_RECEIVED && waiters != NULL && waiters->tracked.all_received)) {
-        if (barrier.outcome != OUTCOME_ENFORCED && wait->level == lapse_v1_WaitLevel_ENFORCED)
+     * access, because FAILED concerns only existing sessions. None of that holds for access that is only observed. */
+    const bool is_received = wait->level == lapse_v1_WaitLevel_RECEIVED &&
+                             (barrier.done || (waiters != NULL && waiters->tracked.all_received)) &&
+                             !barrier_is_observed(core_call_store(call), barrier.id);
+    if (barrier.done || is_received) {
+        if (barrier.outcome != OUTCOME_ENFORCED && !is_received)
             barrier_respond_exposed(call, &barrier);
     } else if (barrier.untracked) {
         barrier_respond_untracked(call);

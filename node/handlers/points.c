@@ -49,6 +49,13 @@ static void add_status(const struct point_states_input *input, const struct poin
     point->can_serve = status->state == POINT_CONNECTED && !point->fenced && point->problem.len == 0;
 }
 
+/* `exposure` is the point's EXPOSURE_OBSERVED, or NULL. */
+static void add_observation(const struct exposure *exposure, struct point *point)
+{
+    point->observes = exposure != NULL && exposure->cause == EXPOSURE_CAUSE_OBSERVING_POINT;
+    point->observed = exposure != NULL ? exposure->scope : (struct slice){0};
+}
+
 /* Returns false, and adds nothing, if the page is full. `position` and `name` form the point's token. */
 static bool add_point(struct point_page *list, const struct point *point, uint64_t position, struct slice name)
 {
@@ -76,6 +83,7 @@ static void add_registered_points(struct point_page *list)
         const struct point_status status = point_states_get(states, &input, &point);
         add_status(&input, &status, &point);
         add_certificate(call->handlers->parts.leases, &point);
+        add_observation(store_point_observation(store, &point), &point);
         if (!add_point(list, &point, point.revision, point.id))
             return;
     }
@@ -86,7 +94,8 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
     struct point_page *list = arg;
     const struct store *store = core_call_store(list->page.call);
     struct point point;
-    if (exposure->kind != EXPOSURE_ABSENT ||
+    const bool is_observed = exposure->kind == EXPOSURE_OBSERVED && exposure->point.len > 0;
+    if ((exposure->kind != EXPOSURE_ABSENT && !is_observed) ||
         (store_point_at(store, store_point_upper_bound(store, exposure->point, 0), &point) &&
          slice_equal(point.id, exposure->point)))
         return true;
@@ -94,8 +103,9 @@ static bool add_absent_point(void *arg, const struct exposure *exposure, struct 
                            .id = exposure->point,
                            .principal = exposure->principal,
                            .scope = exposure->scope,
-                           .termination = TERMINATION_WHILE_RUNNING,
+                           .termination = is_observed ? TERMINATION_NONE : TERMINATION_WHILE_RUNNING,
                            .absent_since_ms = exposure->since_ms};
+    add_observation(is_observed ? exposure : NULL, &point);
     return add_point(list, &point, ABSENT_POINT, cursor);
 }
 

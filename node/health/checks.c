@@ -492,6 +492,8 @@ static bool add_exposure(void *arg, const struct exposure *exposure, struct slic
     const bool is_expected = exposure->kind == EXPOSURE_RESTORE ||
                              (is_absent && lease_has_successor(visit->collector->store, exposure->point, 0));
     (void)cursor;
+    if (exposure->kind == EXPOSURE_OBSERVED)
+        return true;
     if (exposure->point.len > 0)
         (void)name_point(exposure->point, culprit);
     findings_add(&visit->collector->restricted, FINDING_EXPOSURE_OPEN, is_expected ? FINDING_WARNING : FINDING_CRITICAL,
@@ -520,14 +522,36 @@ static bool add_stopped_point(void *arg, const struct exposure *exposure, struct
     return ++visit->n < FINDINGS_PER_KIND;
 }
 
+/* Observing is intended, so it is only a notice while the point is registered. */
+static bool add_observation(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    struct exposure_visit *visit = arg;
+    char culprit[POINT_CULPRIT_SIZE] = "";
+    const bool is_registered = exposure->point.len > 0 && exposure->revision == 0;
+    (void)cursor;
+    if (exposure->point.len > 0)
+        (void)name_point(exposure->point, culprit);
+    findings_add(&visit->collector->restricted, FINDING_POINT_OBSERVING,
+                 is_registered ? FINDING_NOTICE : FINDING_WARNING, culprit,
+                 "%s %s, so revocations exit with code 7, and no grant is needed for %.*s",
+                 culprit[0] == '\0' ? "an enforcement point" : culprit,
+                 !is_registered                                      ? "was observing and has stopped"
+                 : exposure->cause == EXPOSURE_CAUSE_OBSERVING_POINT ? "only observes"
+                                                                     : "has a proxy that may only observe",
+                 (int)exposure->scope.len, (const char *)exposure->scope.data);
+    return ++visit->n < FINDINGS_PER_KIND;
+}
+
 static void check_exposures(struct collector *collector)
 {
     const struct store *store = collector->store;
-    const uint32_t n_open = store_exposures_open(store);
-    struct exposure_visit open = {collector, 0}, stopped = {collector, 0};
-    if (n_open > 0)
+    const uint32_t n_open = store_exposures_open(store), n_observed = store_exposures_observed(store);
+    struct exposure_visit open = {collector, 0}, observed = {collector, 0}, stopped = {collector, 0};
+    store_observation_list(store, slice_str("*"), add_observation, &observed);
+    findings_count(&collector->restricted, FINDING_POINT_OBSERVING, FINDING_NOTICE, n_observed - observed.n);
+    if (n_open > n_observed)
         store_exposure_list(store, &(struct exposure_selector){0}, (struct slice){0}, add_exposure, &open);
-    findings_count(&collector->restricted, FINDING_EXPOSURE_OPEN, FINDING_CRITICAL, n_open - open.n);
+    findings_count(&collector->restricted, FINDING_EXPOSURE_OPEN, FINDING_CRITICAL, n_open - n_observed - open.n);
     /* This list may scan all points, so it is skipped unless there is a further record and the caller may read it. */
     if (collector->may_read_all && store_object_at(store, OBJECT_EXPOSURE, n_open) != NULL)
         store_exposure_list(store, &(struct exposure_selector){.include_check_only = true}, (struct slice){0},

@@ -74,6 +74,8 @@ const struct finding_spec finding_specs[FINDING_KINDS] = {
         "Restart the point. If it was removed on purpose, revoke the grants in its scope, and wait up to an hour."},
     [FINDING_POINT_CHECK_ONLY] = {"point_check_only", "point",
         "Let the point terminate sessions, or verify each revocation at the resource: docs/concepts/sessions.md"},
+    [FINDING_POINT_OBSERVING] = {"point_observing", "point",
+        "Switch the proxy and then the agent to enforcing: docs/concepts/observing.md"},
     [FINDING_POINT_BLOCKS_RETENTION] = {"point_blocks_retention", "point",
         "Terminate the sessions that the point cannot close (`lapse exposures`), or restart the point."},
     [FINDING_POINT_SINGLE_NODE] = {"point_single_node", "point",

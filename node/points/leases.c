@@ -314,7 +314,8 @@ void leases_set_gauges(struct leases *leases)
     log_missing_lease(leases, &node, now_us);
     metric_set(METRIC_NODE_LEASE, node.holds_lease);
     metric_set(METRIC_POINTS, store_points(store));
-    metric_set(METRIC_EXPOSURES, store_exposures_open(store));
+    metric_set(METRIC_EXPOSURES, store_exposures_open(store) - store_exposures_observed(store));
+    metric_set(METRIC_POINTS_OBSERVING, store_exposures_observed(store));
     metric_set(METRIC_LEASE_RENEWALS, (int64_t)node.renewals);
     metric_set(METRIC_LEASE_RENEWALS_REFUSED, (int64_t)node.refused_renewals);
     metric_set(METRIC_BARRIERS_OPEN, store_barriers_open(store));

@@ -84,6 +84,8 @@
       "Number of connected enforcement points that report that they cannot serve")                                     \
     X(METRIC_POINTS_CHECK_ONLY, gauge, "lapse_points_check_only",                                                      \
       "Number of enforcement points that cannot terminate sessions")                                                   \
+    X(METRIC_POINTS_OBSERVING, gauge, "lapse_points_observing",                                                        \
+      "Number of running or stopped enforcement points whose resources are only observed")                             \
     X(METRIC_EXPOSURES, gauge, "lapse_exposures",                                                                      \
       "[STABLE] Number of open exposures (access that may be usable without a grant)")                                 \
     X(METRIC_NODE_LEASE, gauge, "lapse_node_lease_held",                                                               \

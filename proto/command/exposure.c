@@ -118,6 +118,15 @@ static lapse_result validate_session(const struct unverified_session *session, s
     return result;
 }
 
+static lapse_result validate_observation(const struct exposure_report *report, struct lapse_error *error)
+{
+    if (report->observed.len > 0 ? random_id_is_zero(&report->observation) : report->observes)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "exposures: observes requires observed, which requires an observation of 16 random bytes");
+    const lapse_result result = report->observed.len > 0 ? scope_validate(report->observed, error) : lapse_ok();
+    return lapse_is_ok(result) ? presenter_list_validate(report->observed_subjects, error) : result;
+}
+
 lapse_result exposure_report_decode(struct slice bytes, struct exposure_report *out, struct lapse_error *error)
 {
     struct exposure_report report = {0};
@@ -128,6 +137,8 @@ lapse_result exposure_report_decode(struct slice bytes, struct exposure_report *
                           "exposures: a field is unknown, missing, out of order or too long; see "
                           "lapse.v1.ExposureReport");
     lapse_result result = presenter_list_validate(report.presenters, error);
+    if (lapse_is_ok(result))
+        result = validate_observation(&report, error);
     for (struct slice rest = report.sessions; lapse_is_ok(result) && unverified_session_next(&rest, &session);)
         result = validate_session(&session, error);
     if (lapse_is_ok(result))

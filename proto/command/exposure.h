@@ -48,7 +48,8 @@ enum exposure_kind {
     EXPOSURE_ABSENT = 5,
     EXPOSURE_RESTORE = 6,
     EXPOSURE_MERGED = 7,
-    EXPOSURE_CHECK_ONLY = 8
+    EXPOSURE_CHECK_ONLY = 8,
+    EXPOSURE_OBSERVED = 9
 };
 
 /* lapse.v1.ExposureCause. */
@@ -59,7 +60,9 @@ enum exposure_cause {
     EXPOSURE_CAUSE_PRESENTER_HANDOVER = 3,
     EXPOSURE_CAUSE_STOPPED = 4,
     EXPOSURE_CAUSE_LEASE_EXPIRED = 5,
-    EXPOSURE_CAUSE_FENCED = 6
+    EXPOSURE_CAUSE_FENCED = 6,
+    EXPOSURE_CAUSE_OBSERVING_POINT = 7,
+    EXPOSURE_CAUSE_OBSERVING_PROXY = 8
 };
 
 /* lapse.v1.Resolution. */
@@ -124,6 +127,9 @@ struct exposure_report {
     uint64_t after_revision;
     struct slice presenters; /* Iterate with scope_next(). */
     bool presenters_truncated;
+    struct random_id observation;
+    struct slice observed, observed_subjects; /* Iterate with scope_next(). */
+    bool observes, lists_observed_subjects;
     uint32_t n_sessions, n_open_grants; /* Set by the decoder. */
 };
 

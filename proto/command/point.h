@@ -41,6 +41,9 @@ struct point {
     struct slice presenters;
     bool lists_presenters;
     struct random_id boot_id;
+    /* These two members are as in lapse.v1.Point. The store never sets them. */
+    bool observes;
+    struct slice observed;
 };
 
 /* Returns true for the placeholder that a restore registers. It represents all points of earlier epochs that the backup

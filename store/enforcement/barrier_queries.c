@@ -5,6 +5,7 @@
 #include "store/enforcement/exposure_match.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
+#include "store/enforcement/observations.h"
 #include "store/exposures.h"
 #include "store/point_locks.h"
 #include "store/tasks/tasks.h"
@@ -80,7 +81,8 @@ static bool has_check_only_point(const struct store *store, uint32_t item)
 {
     const struct receipt_block *block = block_of(store, item);
     for (uint32_t i = 0; block != NULL && i < block->n; i++)
-        if (points_at(&store->points, block->entries[i].point)->termination == TERMINATION_NONE)
+        if (points_at(&store->points, block->entries[i].point)->termination == TERMINATION_NONE &&
+            !point_only_observes(store, block->entries[i].point))
             return true;
     return false;
 }

@@ -9,6 +9,7 @@
 #include "store/enforcement/exposure_match.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
+#include "store/enforcement/observations.h"
 #include "store/exposures.h"
 #include "store/lookup/point_lookup.h"
 #include "store/tasks/tasks.h"
@@ -169,6 +170,11 @@ lapse_result exposures_apply_attestation(struct apply *apply)
                           "no open exposure has the ID %" PRIu64 ". It may have been resolved or replaced; `lapse "
                           "exposures` lists the open ones",
                           id);
+    if (exposure->kind == EXPOSURE_OBSERVED && exposure->point.len > 0 && exposure->revision == 0)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "cannot attest exposure %" PRIu64 ", because its enforcement point still reports it; switch "
+                          "the proxy and the point to enforcing, or stop the point first",
+                          id);
     lapse_result result =
         apply->command->resolve_exposure.container_gone ? check_container_gone(apply, exposure) : lapse_ok();
     if (!lapse_is_ok(result))
@@ -249,7 +255,8 @@ static void list_running_points(const struct store *store, const struct listing 
             .widened = true,
             .after_revision = 1, /* Its sessions may be those of an earlier instance. */
         };
-        if (point.termination != TERMINATION_NONE || point.synchronizing || !is_checked(listing, &exposure))
+        if (point.termination != TERMINATION_NONE || point.synchronizing || point_only_observes(store, item) ||
+            !is_checked(listing, &exposure))
             continue;
         (void)snprintf(cursor, sizeof cursor, "%c%016" PRIx64, POINT_CURSOR, point.revision);
         if (!listing->visit(listing->arg, &exposure, slice_str(cursor)))

@@ -118,6 +118,7 @@ void exposure_index_add(struct store *store, const struct object *object)
     sorted_list_insert(&index->decoded, object_lower_bound(&store->objects, OBJECT_EXPOSURE, object->name),
                        (uintptr_t)exposure);
     index->n_open += exposure_is_open(exposure);
+    index->n_observed += exposure->kind == EXPOSURE_OBSERVED;
     set_pins(store, exposure, true);
     set_window(index, exposure, true);
 }
@@ -129,6 +130,7 @@ void exposure_index_remove(struct store *store, const struct object *object)
     struct exposure *exposure = decoded_at(index, i);
     sorted_list_remove(&index->decoded, i);
     index->n_open -= exposure_is_open(exposure);
+    index->n_observed -= exposure->kind == EXPOSURE_OBSERVED;
     set_pins(store, exposure, false);
     set_window(index, exposure, false);
     free(exposure);

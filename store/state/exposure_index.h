@@ -23,6 +23,7 @@ struct exposure_index {
     struct sorted_list pins;    /* Hashes of the grant and task IDs that exposures name, sorted, with duplicates. */
     struct sorted_list windows; /* Pointers to struct window_entry, sorted by pattern, `until_ms` and ID. */
     uint32_t n_open;
+    uint32_t n_observed; /* The open exposures of the kind EXPOSURE_OBSERVED. */
 };
 
 /* Returns true if the exposure has events and can be resolved. An exposure that an operator has attested is hidden, but

@@ -47,10 +47,10 @@ uint32_t object_kind_max(enum object_kind kind)
         [OBJECT_TASK] = LIMIT_TASKS,
         [OBJECT_TASK_MEMBER] = LIMIT_TASK_MEMBERS,
         [OBJECT_TASK_CARRIED] = LIMIT_TASK_MEMBERS + LIMIT_TASKS,
-        /* The three extra objects are two merged exposures for the whole cluster, and a replacement exposure that is
+        /* The four extra objects are three merged exposures for the whole cluster, and a replacement exposure that is
          * stored before the one that it replaces is removed. Each instance can also have a TRUNCATED and an
          * UNCONFIRMED exposure. */
-        [OBJECT_EXPOSURE] = LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED + 3 + 2 * LIMIT_POINTS,
+        [OBJECT_EXPOSURE] = LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED + 4 + 2 * LIMIT_POINTS,
         [OBJECT_EXPOSURE_SUMMARY] = LIMIT_SUMMARY_BUCKETS,
     };
     return most[kind];

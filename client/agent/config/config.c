@@ -127,6 +127,7 @@ static lapse_result set_ports(const struct setting *setting, const char *value, 
 
 /* --- The table of settings ---------------------------------------------------------------------------------------- */
 
+static const char *const modes[] = {"enforce", "observe", NULL};
 static const char *const ends[] = {"none", "sessions", NULL};
 
 static lapse_result set_termination(const struct setting *setting, const char *value, void *config,
@@ -152,6 +153,8 @@ static const struct setting rows[] = {
     {"point", "id"},
     {"point", "scope", add_scope, MEMBER(scope), .repeats = true, .example = "web/*",
      .help = "A resource or subtree that this agent protects; repeat the line for up to 8 scopes"},
+    {"point", "mode", setting_word, MEMBER(mode), .fallback = "enforce", .words = modes,
+     .help = "\"enforce\", or \"observe\" to permit all requests of a proxy and only count what would be denied"},
     {"point", "lease-ms"},
     {"point", "max-pause-ms"},
     {"point", "max-work-ms"},
@@ -341,10 +344,33 @@ static lapse_result check_maps(const char *file, const struct agent_maps *maps, 
     return lapse_ok();
 }
 
+/* Rejects the mode `observe` wherever Lapse may be the only protection. */
+static lapse_result check_mode(const char *file, const struct agent_config *config, struct lapse_error *error)
+{
+    if (config->mode != AGENT_OBSERVES)
+        return lapse_ok();
+    if (config->local[0] != '\0' || config->ends != LAPSE_TERMINATION_NONE)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: point.mode = observe cannot be combined with %s, because Lapse may be the only "
+                          "protection of PAM sessions and programs; observe a reverse proxy with a separate agent",
+                          file, config->local[0] != '\0' ? "local.listen" : "point.termination = sessions");
+    for (uint32_t i = 0; i < config->maps.n; i++) {
+        const struct agent_map *map = config->maps.maps[i];
+        if (map->token.n_pieces > 0)
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                              "%s:%u: map %s: point.mode = observe cannot be combined with a token, because Lapse may "
+                              "be the only protection of these requests; move this map to an enforcing agent",
+                              file, map->line, map->name);
+    }
+    return lapse_ok();
+}
+
 /* Checks that the settings are consistent with each other. */
 static lapse_result check_agent(const char *file, const struct agent_config *config, struct lapse_error *error)
 {
-    lapse_result result = check_proxy(file, config, error);
+    lapse_result result = check_mode(file, config, error);
+    if (lapse_is_ok(result))
+        result = check_proxy(file, config, error);
     if (lapse_is_ok(result))
         result = check_maps(file, &config->maps, &config->proxy, error);
     if (!lapse_is_ok(result))
@@ -399,6 +425,8 @@ lapse_result agent_config_check_reload(const char *file, const struct agent_conf
     if (fresh->proxy.kind != running.kind)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: http.proxy has changed, and the maps depend on it; restart the agent", file);
+    if (fresh->mode != config->mode)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: point.mode has changed; restart the agent", file);
     memcpy(running.trusted, fresh->proxy.trusted, sizeof running.trusted);
     return check_maps(file, &fresh->maps, &running, error);
 }

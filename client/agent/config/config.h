@@ -11,11 +11,15 @@
 #include "client/point/config.h"
 #include "proto/api/local_http.h"
 
+/* The values of point.mode. */
+enum agent_mode { AGENT_ENFORCES, AGENT_OBSERVES };
+
 struct agent_config {
     struct point_config point; /* Must be first, so that the offsets in point_settings apply. */
     /* [point] */
     char scope[LIMIT_SCOPE_PATTERNS][LIMIT_RESOURCE + 1];
     uint32_t n_scope;
+    enum agent_mode mode;
     enum lapse_termination_mode ends;
     bool has_termination; /* The file sets point.termination. */
     uint32_t use_share;

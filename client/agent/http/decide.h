@@ -5,7 +5,8 @@
  *        \-- response->waits --> agent_decide_submit --> agent_decide_waiting ----^
  *
  * Thread-safe, and the maps may be replaced at any time. It fails closed: a request is permitted only if the guard
- * permits exactly this query, or if a map declares it public. */
+ * permits exactly this query, or if a map declares it public. The only exception is the mode `observe`, in which
+ * waive_denial turns the finished decision about a proxy's request into a permit. */
 #ifndef LAPSE_CLIENT_AGENT_HTTP_DECIDE_H
 #define LAPSE_CLIENT_AGENT_HTTP_DECIDE_H
 
@@ -18,6 +19,7 @@
 
 struct agent_response {
     bool permit;
+    bool is_waived;        /* Only the mode `observe` permits the request. `reason` is that of the denial. */
     bool waits;            /* The decision is not final yet. Call agent_decide_submit. */
     bool is_counted;       /* The first check has found a grant with a use limit. */
     unsigned status;       /* HTTP: 200, 401, 403 */
@@ -31,7 +33,16 @@ struct agent_response {
     struct backlog_share *share; /* Set while a waiting check counts towards a channel. */
 };
 
+/* Returns the value of the header X-Lapse-Decision. */
+static inline const char *agent_response_name(const struct agent_response *response)
+{
+    if (response->is_waived)
+        return "observe";
+    return response->permit ? "permit" : "deny";
+}
+
 struct agent_decider;
+struct observation;
 
 /* Converts `check` to a guard query, which points into it. */
 struct lapse_guard_query agent_query_of(const struct agent_check_request *check);
@@ -45,6 +56,9 @@ void agent_decider_set_connections(struct agent_decider *decider, struct connect
 /* Restricts all later permits to connections of these programs. Borrows `programs`. Call it before the first
  * request. */
 void agent_decider_set_programs(struct agent_decider *decider, struct programs *programs);
+/* Records all later checks in `observation`, which it borrows. With `observes`, it permits all requests of a proxy.
+ * Call it before the first request. */
+void agent_decider_set_observation(struct agent_decider *decider, struct observation *observation, bool observes);
 /* Returns the value that agent_decider_set_programs has set, or NULL. */
 struct programs *agent_decider_programs(const struct agent_decider *decider);
 /* Returns true while a check waits for the cluster or for a worker. */
@@ -67,8 +81,9 @@ bool agent_decide_submit(struct agent_decider *decider, struct worker_pool *pool
 void agent_decide_waiting(struct agent_decider *decider, const struct agent_check_request *check,
                           struct agent_response *response);
 
-/* Denies a request with FOREIGN_CALLER, without examining it. */
-void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause,
+/* Denies a request with FOREIGN_CALLER, without examining it. `is_proxy_check` means that the mode `observe` waives the
+ * denial. */
+void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause, bool is_proxy_check,
                           struct agent_response *response);
 
 #endif

@@ -192,7 +192,7 @@ static bool is_caller_allowed(struct ext_authz *owner, const struct stream *stre
         lapse_is_ok(
             agent_callers_check(owner->callers, peer_user_find(tcp_stream_socket(stream), &uid) ? &uid : NULL, &error)))
         return true;
-    agent_decide_foreign(owner->decider, &error, &refused);
+    agent_decide_foreign(owner->decider, &error, false, &refused);
     return false;
 }
 

@@ -7,7 +7,17 @@
 
 /* --- CheckRequest ------------------------------------------------------------------------------------------------- */
 
-enum field_type { CHECK_REQUEST, ATTRIBUTE_CONTEXT, PEER, REQUEST, HTTP_REQUEST, HEADER_MAP, HEADER, STRING };
+enum field_type {
+    CHECK_REQUEST,
+    ATTRIBUTE_CONTEXT,
+    PEER,
+    REQUEST,
+    HTTP_REQUEST,
+    HEADER_MAP,
+    HEADER,
+    EXTENSION,
+    STRING
+};
 
 /* The fields that the agent reads. No message contains itself, which bounds the recursion of decode_message. */
 static const struct known_field {
@@ -19,6 +29,7 @@ static const struct known_field {
     {CHECK_REQUEST, 1, ATTRIBUTE_CONTEXT}, /* attributes */
     {ATTRIBUTE_CONTEXT, 1, PEER},          /* source */
     {ATTRIBUTE_CONTEXT, 4, REQUEST},       /* request */
+    {ATTRIBUTE_CONTEXT, 10, EXTENSION},    /* context_extensions */
     {PEER, 4, STRING, offsetof(struct agent_request, principal)},
     {PEER, 5, STRING, offsetof(struct agent_request, certificate)},
     {REQUEST, 2, HTTP_REQUEST}, /* http */
@@ -31,7 +42,7 @@ static const struct known_field {
 };
 
 /* map<string, string> entry: key = 1, value = 2. HeaderValue: key = 1, value = 2, raw_value = 3. */
-static bool parse_header(struct slice message, struct agent_request *request)
+static bool parse_entry(enum field_type type, struct slice message, struct agent_request *request)
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
@@ -42,7 +53,10 @@ static bool parse_header(struct slice message, struct agent_request *request)
         else if (field.type == WIRE_BYTES && (field.number == 2 || field.number == 3) && field.bytes.len > 0)
             value = field.bytes;
     }
-    agent_request_add(request, name, value);
+    if (type == HEADER)
+        agent_request_add(request, name, value);
+    else if (slice_equal(name, slice_str("lapse-mode")))
+        request->is_marked = slice_equal(value, slice_str("observe"));
     return !reader.failed;
 }
 
@@ -50,8 +64,8 @@ static bool decode_message(enum field_type type, struct slice message, struct ag
 {
     struct wire_reader reader = wire_reader(message);
     struct wire_field field;
-    if (type == HEADER)
-        return parse_header(message, request);
+    if (type == HEADER || type == EXTENSION)
+        return parse_entry(type, message, request);
     while (wire_next(&reader, &field))
         for (size_t i = 0; i < ARRAY_LEN(known_fields); i++) {
             const struct known_field *known = &known_fields[i];
@@ -69,6 +83,7 @@ bool ext_authz_decode(struct slice message, struct agent_request *request)
 {
     const struct slice none = {NULL, 0};
     request->fault = NULL;
+    request->is_marked = false;
     request->n_headers = 0;
     request->method = request->target = request->host = none;
     request->address = request->principal = request->certificate = none;
@@ -104,11 +119,11 @@ static void put_number(struct wire_writer *writer, uint32_t field, const char *n
 
 static void put_decision(struct wire_writer *writer, uint32_t field, const struct agent_response *response)
 {
-    put_header(writer, field, "x-lapse-decision", response->permit ? "permit" : "deny");
+    put_header(writer, field, "x-lapse-decision", agent_response_name(response));
     put_header(writer, field, "x-lapse-reason", response->reason);
     if (response->decision.grant[0] != '\0')
         put_header(writer, field, "x-lapse-grant", response->decision.grant);
-    if (response->permit) {
+    if (response->permit && !response->is_waived) {
         put_header(writer, field, "x-lapse-subject", response->decision.subject);
         put_number(writer, field, "x-lapse-valid-for-ms", response->decision.valid_for_ms);
     }
@@ -117,6 +132,8 @@ static void put_decision(struct wire_writer *writer, uint32_t field, const struc
 
 /* Some applications serve the path in these headers instead of the path that was checked. */
 static const char *const other_paths[] = {"x-original-url", "x-rewrite-url"};
+/* A waived denial sets none of these headers, so a client could otherwise supply them. */
+static const char *const identity_headers[] = {"x-lapse-subject", "x-lapse-grant", "x-lapse-valid-for-ms"};
 
 /* CheckResponse: status = 1 {code = 1, message = 2}, denied_response = 2, ok_response = 3. */
 lapse_result ext_authz_encode(const struct agent_response *response, struct buf *out)
@@ -134,6 +151,8 @@ lapse_result ext_authz_encode(const struct agent_response *response, struct buf 
         put_decision(&writer, 2, response);
         for (size_t i = 0; i < ARRAY_LEN(other_paths); i++)
             wire_put_bytes(&writer, 5, slice_str(other_paths[i]));
+        for (size_t i = 0; i < ARRAY_LEN(identity_headers) && response->is_waived; i++)
+            wire_put_bytes(&writer, 5, slice_str(identity_headers[i]));
         wire_end(&writer, permitted);
     } else {
         /* DeniedHttpResponse: status = 1 {code = 1}, headers = 2, body = 3. */

@@ -122,7 +122,7 @@ static bool is_caller_allowed(struct agent_http *http, struct MHD_Connection *co
              &config->http_callers,
              limited_connection_find_user(http1_limited_connection(connection), &uid) ? &uid : NULL, &error))))
         return true;
-    agent_decide_foreign(http->options.decider, &error, &refused);
+    agent_decide_foreign(http->options.decider, &error, by_proxy, &refused);
     *sent = http_respond_refused_caller(connection, &refused, route == ROUTE_JSON);
     return false;
 }
@@ -186,7 +186,8 @@ static struct exchange *exchange_new(struct agent_http *http, struct MHD_Connect
     return exchange;
 }
 
-static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection *connection, void **state)
+static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection *connection, bool is_marked,
+                                  void **state)
 {
     struct agent_request request;
     struct agent_check_request check;
@@ -196,6 +197,7 @@ static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection
         return refused;
     request.n_headers = 0;
     request.fault = NULL;
+    request.is_marked = is_marked;
     (void)MHD_get_connection_values_n(connection, MHD_HEADER_KIND, add_header, &request);
     agent_proxy_read_request(&http->options.config->proxy, &request);
     agent_decide(http->options.decider, &request, &check, &decided);
@@ -246,8 +248,9 @@ static enum MHD_Result serve_health(struct MHD_Connection *connection)
 static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connection *connection, const char *path,
                                     const char *method, const char *version, void **state)
 {
-    if (strcmp(path, "/auth") == 0)
-        return serve_auth(http, connection, state);
+    const bool is_marked = strcmp(path, "/observe") == 0;
+    if (is_marked || strcmp(path, "/auth") == 0)
+        return serve_auth(http, connection, is_marked, state);
     if (strcmp(path, "/v1/check") == 0 || strcmp(path, AUTHZEN_PATH) == 0)
         return http_respond_wrong_method(connection, "POST");
     if (strcmp(path, PROGRAM_EVENTS_PATH) == 0) {
@@ -275,7 +278,7 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
     if (strcmp(path, "/readyz") == 0)
         return http_respond_readiness(connection, http->options.point);
     return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
-                              "not found; the available paths are /auth, " DENIAL_PAGE_PATH
+                              "not found; the available paths are /auth, /observe, " DENIAL_PAGE_PATH
                               ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");
 }
 

@@ -78,7 +78,7 @@ static enum MHD_Result send_decision(struct MHD_Connection *connection, const st
     (void)snprintf(valid_for_ms, sizeof valid_for_ms, "%lld", (long long)decision->valid_for_ms);
     (void)snprintf(revision, sizeof revision, "%lld", (long long)decision->revision);
     const char *const headers[][2] = {
-        {"X-Lapse-Decision", response->permit ? "permit" : "deny"},
+        {"X-Lapse-Decision", agent_response_name(response)},
         {"X-Lapse-Reason", response->reason},
         {response->message[0] != '\0' ? "X-Lapse-Message" : NULL, response->message},
         {decision->grant[0] != '\0' ? "X-Lapse-Grant" : NULL, decision->grant},

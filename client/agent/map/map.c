@@ -270,6 +270,7 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
         return refuse_value(AGENT_NO_MAP, detail, "map", slice_str("none"), "matches");
     if (map->is_public)
         return AGENT_PUBLIC;
+    agent_map_find_subtree(map, check->subtree);
     /* Locks and logouts apply to the presented certificate, even if a token or a header identifies the subject. */
     if (request->principal.len > 0 && request->certificate.len == 0) {
         (void)snprintf(detail, AGENT_DETAIL_SIZE,
@@ -277,9 +278,13 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
         return AGENT_NO_VALUE;
     }
     enum agent_refusal refusal = expand_subject(map, &attributes, check, detail);
+    /* Even a request without a subject shows whether the proxy enforces its resource. */
+    char unused[AGENT_DETAIL_SIZE];
+    const enum agent_refusal resource_refusal =
+        expand_template("resource", &map->resource, &attributes, check->resource, sizeof check->resource,
+                        refusal == AGENT_MAPPED ? detail : unused);
     if (refusal == AGENT_MAPPED)
-        refusal =
-            expand_template("resource", &map->resource, &attributes, check->resource, sizeof check->resource, detail);
+        refusal = resource_refusal;
     if (refusal == AGENT_MAPPED)
         refusal = expand_action(map, &attributes, check, detail);
     /* Copy the presented credentials, because grants may be bound to them. */
@@ -293,6 +298,43 @@ enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct 
     CHECK(slice_to_cstr(slice_str(attributes.address), check->address, sizeof check->address));
     CHECK(slice_to_cstr(slice_str(attributes.spiffe_id), check->spiffe_id, sizeof check->spiffe_id));
     return refusal == AGENT_MAPPED ? agent_check_request_validate(check, detail) : refusal;
+}
+
+void agent_maps_visit_subjects(const struct agent_maps *maps, const struct agent_request *request,
+                               void (*visit)(void *arg, const char *subject), void *arg)
+{
+    struct request_attributes attributes = {.request = request};
+    char subject[LIMIT_SUBJECT + 1];
+    struct slice what;
+    if (request_attributes_parse(request, &attributes) != NULL) {
+        attributes = (struct request_attributes){.request = request};
+        if (request->certificate.len > 0)
+            (void)agent_certificate_read(request->certificate, &attributes);
+    }
+    visit(arg, attributes.spiffe_id);
+    for (uint32_t i = 0; i < maps->n; i++)
+        if (maps->maps[i]->subject.n_pieces > 0 && agent_template_expand(&maps->maps[i]->subject, &attributes, subject,
+                                                                         sizeof subject, &what) == AGENT_EXPANDED)
+            visit(arg, subject);
+}
+
+void agent_map_find_subtree(const struct agent_map *map, char subtree[LIMIT_RESOURCE + 1])
+{
+    const struct agent_template *resource = &map->resource;
+    struct slice prefix = {NULL, 0};
+    subtree[0] = '\0';
+    if (resource->n_pieces == 0)
+        return;
+    if (resource->pieces[0].variable == AGENT_TEXT)
+        prefix = resource->pieces[0].text;
+    if (resource->n_pieces == 1 && prefix.len > 0 && slice_to_cstr(prefix, subtree, LIMIT_RESOURCE + 1) &&
+        lapse_is_ok(resource_validate(prefix, false, NULL)))
+        return;
+    while (prefix.len > 0 && (prefix.len >= LIMIT_RESOURCE || prefix.data[prefix.len - 1] != '/'))
+        prefix.len--;
+    CHECK(slice_to_cstr(prefix, subtree, LIMIT_RESOURCE) && cstr_append(subtree, LIMIT_RESOURCE + 1, "*"));
+    if (!lapse_is_ok(resource_validate(slice_str(subtree), true, NULL)))
+        memcpy(subtree, "*", sizeof "*");
 }
 
 /* --- The list ----------------------------------------------------------------------------------------------------- */

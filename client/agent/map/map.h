@@ -61,6 +61,9 @@ const struct agent_map *agent_maps_find_covering(const struct agent_maps *maps, 
  * spelling of such a path, such as /Admin for /admin, falls through to the map at `index`. */
 const struct agent_map *agent_maps_find_bypassed(const struct agent_maps *maps, uint32_t index);
 
+/* Writes the narrowest resource or subtree that covers all resources of the map, or "" for a public map. */
+void agent_map_find_subtree(const struct agent_map *map, char subtree[LIMIT_RESOURCE + 1]);
+
 /* The settings of a struct agent_map. */
 extern const struct setting agent_map_settings[];
 /* Checks that a section is complete. Returns INVALID_ARGUMENT with the missing setting. */
@@ -80,7 +83,9 @@ struct agent_check_request {
     char address[46];
     uint8_t token_sha256[32]; /* With a token, `subject` may be empty, because the token's grant names the subject. */
     bool has_token;
-    bool takes_token; /* The map accepts a bearer token. */
+    bool is_observed; /* The request is served whatever the decision, so it consumes no use and is never terminated. */
+    char subtree[LIMIT_RESOURCE + 1]; /* The result of agent_map_find_subtree for the matching map, or "". */
+    bool takes_token;                 /* The map accepts a bearer token. */
     bool is_repeated; /* An earlier check has admitted the same login, and has already counted a use of the grant. */
     /* The guard's cache must have reached this revision before the decision; 0 accepts any revision. */
     uint64_t revision;
@@ -110,6 +115,10 @@ enum agent_refusal {
 /* Maps a request. Returns AGENT_MAPPED and fills `check`, or returns a refusal with a human-readable `detail`. */
 enum agent_refusal agent_maps_apply(const struct agent_maps *maps, const struct agent_request *request,
                                     struct agent_check_request *check, char detail[AGENT_DETAIL_SIZE]);
+/* Calls `visit` with each subject that any map derives from the headers and the certificate of a request, even if the
+ * request is invalid. The names are not validated, and are valid only during the call. */
+void agent_maps_visit_subjects(const struct agent_maps *maps, const struct agent_request *request,
+                               void (*visit)(void *arg, const char *subject), void *arg);
 /* Validates the subject, resource and action. Returns AGENT_MAPPED, AGENT_NO_SUBJECT or AGENT_BAD_VALUE. */
 enum agent_refusal agent_check_request_validate(const struct agent_check_request *check,
                                                 char detail[AGENT_DETAIL_SIZE]);

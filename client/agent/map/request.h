@@ -14,6 +14,7 @@ struct agent_header {
 /* A member is empty if the proxy did not supply it. */
 struct agent_request {
     const char *fault; /* Static reason why the description is invalid, or NULL. */
+    bool is_marked;    /* The proxy only observes: it ignores a denial, or fails open. */
     struct slice method;
     struct slice target; /* as in the request line: "/reports/a%20b?x=1" */
     struct slice host;   /* The requested host, which may include a port. */

@@ -102,6 +102,9 @@ static int cmd_barrier(struct cli *cli)
             fprintf(cli->out, "and %" PRIu32 " more\n", view.omitted);
         outcome_print_exposures(cli, &view);
         supervision_print(cli->out, view.supervised_units);
+        json_t *observed = supervision_describe_observed(view.observed, view.n_observed);
+        supervision_print_observed(cli->out, observed);
+        json_decref(observed);
     }
     const int code = outcome_exit_code(&view.barrier);
     lapse_barrier_view_free(&view);
@@ -422,6 +425,14 @@ static void add_serves_cell(struct output_table *table, const struct lapse_point
         output_table_strings(table, "no", NULL);
 }
 
+static void add_mode_cell(struct output_table *table, const struct lapse_point *point)
+{
+    if (point->observes || point->observed[0] == '\0')
+        output_table_strings(table, point->observes ? "observe" : "enforce", NULL);
+    else
+        output_table_cell(table, "proxy observes %s", point->observed);
+}
+
 static void add_point(struct output_table *table, const void *item, int64_t now_ms)
 {
     static const char *const modes[] = {"none", "while-running", "always", "cancel-only"};
@@ -441,13 +452,14 @@ static void add_point(struct output_table *table, const void *item, int64_t now_
     output_table_cell(table, point->node_id == 0 ? "-" : "%" PRIu64, point->node_id);
     output_table_cell(table, age[0] == '\0' ? "-" : "%s ago", age);
     output_table_strings(table, point->principal, point->address, NULL);
+    add_mode_cell(table, point);
     add_serves_cell(table, point, state);
 }
 
 static int cmd_points(struct cli *cli)
 {
     static const char *const titles[] = {"POINT", "SCOPE",        "LEASE",     "SESSIONS", "TERMINATION", "STATE",
-                                         "NODE",  "LAST CONTACT", "PRINCIPAL", "ADDRESS",  "SERVES"};
+                                         "NODE",  "LAST CONTACT", "PRINCIPAL", "ADDRESS",  "MODE",        "SERVES"};
     const struct lapse_list_points_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     return cli_list_print(cli, &cli_points, &args,
                           &(struct cli_table){ARRAY_LEN(titles), titles, add_point, "No enforcement points."});
@@ -507,27 +519,29 @@ const struct cli_command command_revoke = {
     .operands = "[" GRANT_ID "]",
     .operands_max = 1,
     .summary = "revoke a grant, a task, or all matching grants, and terminate their sessions",
-    .details = "Operators, the grant's approvers and its requester may revoke a grant. The grants that extend it, or "
-               "that it extends, are revoked too. A task has the id of its first grant. Revoking that id revokes all "
-               "grants of the AI agent and its helpers, and blocks further requests in the task. The command returns "
-               "when every enforcement point in scope either denies the grant and has terminated its sessions, or has "
-               "provably lost its lease.\n\n"
-               "Without GRANT-ID, the command revokes, in one step, all live grants and requests that match all the "
-               "given flags. At least one flag other than --state is required. Grants that are requested later are "
-               "not affected. This form requires the operator role, and the exit code is 6 if nothing matches. "
-               "--ticket and --label ignore letter case, and each further spelling is revoked in a step of its own.\n\n"
-               "The exit code is 4 if --timeout expires. If the message contains PENDING, the grant is revoked, but "
-               "the named points have not confirmed yet, and the cluster keeps retrying. Any other message means that "
-               "no node responded, and the grant may not be revoked. For ten minutes, you can retry the command with "
-               "the same --request-id to get the current result. After that, use `lapse barrier`.\n\n"
-               "The exit code is 5 if a point failed to terminate a session. It is 7 if new access is denied, but "
-               "existing sessions may be open at a point that is absent, can only request cancellation, or only "
-               "checks access. In both cases the command prints the matching exposures (see `lapse exposures`); with "
-               "--wait it first waits for their resolution. If the only exposures belong to points that have "
-               "restarted, the command waits up to 2 seconds for their scans. `lapse sessions --terminated-by` shows "
-               "the outcome of each tool call to an MCP server.\n\n"
-               "If the grant has already ended, the exit code is 4, 5 or 7 while the cluster has a record of a session "
-               "that may be open, 9 if an extension continues its access, and 10 otherwise.",
+    .details =
+        "Operators, the grant's approvers and its requester may revoke a grant. The grants that extend it, or "
+        "that it extends, are revoked too. A task has the id of its first grant. Revoking that id revokes all "
+        "grants of the AI agent and its helpers, and blocks further requests in the task. The command returns "
+        "when every enforcement point in scope either denies the grant and has terminated its sessions, or has "
+        "provably lost its lease.\n\n"
+        "Without GRANT-ID, the command revokes, in one step, all live grants and requests that match all the "
+        "given flags. At least one flag other than --state is required. Grants that are requested later are "
+        "not affected. This form requires the operator role, and the exit code is 6 if nothing matches. "
+        "--ticket and --label ignore letter case, and each further spelling is revoked in a step of its own.\n\n"
+        "The exit code is 4 if --timeout expires. If the message contains PENDING, the grant is revoked, but "
+        "the named points have not confirmed yet, and the cluster keeps retrying. Any other message means that "
+        "no node responded, and the grant may not be revoked. For ten minutes, you can retry the command with "
+        "the same --request-id to get the current result. After that, use `lapse barrier`.\n\n"
+        "The exit code is 5 if a point failed to terminate a session. It is 7 if new access is denied, but "
+        "existing sessions may be open at a point that is absent, can only request cancellation, or only "
+        "checks access. It is also 7, even with --until received, if the resource is only observed, so that new access "
+        "is still allowed. In these cases the command prints the matching exposures (see `lapse exposures`); with "
+        "--wait it first waits for their resolution. If the only exposures belong to points that have "
+        "restarted, the command waits up to 2 seconds for their scans. `lapse sessions --terminated-by` shows "
+        "the outcome of each tool call to an MCP server.\n\n"
+        "If the grant has already ended, the exit code is 4, 5 or 7 while the cluster has a record of a session "
+        "that may be open, 9 if an extension continues its access, and 10 otherwise.",
     .flags = revoke_flags,
     .examples = revoke_examples,
     .run = cmd_revoke,
@@ -590,7 +604,9 @@ const struct cli_command command_points = {
                "STATE is connected, synchronizing (the point is loading its grants), silent (no node has had contact "
                "with it for its lease and one more second), unknown (the responding node has no quorum), "
                "fenced (it was replaced or locked), or absent (it is no longer registered, but has "
-               "an exposure). NODE is the node that last had contact with the point. SERVES shows whether the point "
+               "an exposure). NODE is the node that last had contact with the point. MODE is enforce, observe (the "
+               "agent permits every request), or the resources for which the agent's proxy may ignore denials. SERVES "
+               "shows whether the point "
                "reports that it can serve its users, and otherwise why it cannot. Requires the operator or auditor "
                "role.",
     .examples = points_examples,

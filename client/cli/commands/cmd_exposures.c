@@ -364,7 +364,10 @@ const struct cli_command command_exposures = {
                "means that the point has stopped or lost its lease, and its work may continue. RESTORE and MERGED "
                "result from a restore and from the limit on the number of exposures; only an attestation resolves "
                "these two. CHECK_ONLY names a running or stopped point that cannot terminate sessions. It causes "
-               "exit code 7 for a grant until one hour after the grant's end, and cannot be attested.",
+               "exit code 7 for a grant until one hour after the grant's end, and cannot be attested. OBSERVED "
+               "means that an agent or its proxy only observes, so that even new access is allowed. It lasts until "
+               "both enforce, "
+               "and can be attested only after the agent has stopped.",
     .flags = exposures_flags,
     .examples = exposures_examples,
     .run = cmd_exposures,

@@ -6,6 +6,7 @@
 #include "client/lib/client_thread.h"
 #include "client/lib/include/lapse_guard.h"
 
+struct exposure_report;
 struct handover_guard;
 
 /* Options that lapse_guard_options lacks. */
@@ -64,6 +65,10 @@ enum guard_name_member guard_classify_name(struct lapse_guard *guard, const stru
  * commit (docs/design/exposures.md, rule E10). Returns false if the session cannot start yet. With a `timeout_ms` of 0,
  * it does not wait, and a callback may call it. */
 bool guard_list_presenter(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms);
+/* Replaces the observation that the guard reports (docs/design/exposures.md, rule E11). It copies `observation` and the
+ * following members of `report`, which must be valid for the point's scope. The guard acknowledges no further revision
+ * until the cluster has committed them. Any thread may call this function. */
+void guard_set_observation(struct lapse_guard *guard, const struct exposure_report *report);
 /* Keeps this guard from exhausting the session's grant until the session is closed, even if it is not the session of
  * the last use. Any thread may call this function. */
 void guard_session_retain_grant(struct lapse_guard_session *session);

@@ -21,7 +21,7 @@ message HeaderValue { string key = 1; string value = 2; }
 message HeaderValueOption { HeaderValue header = 1; int32 append_action = 3; }
 message HttpStatus { int32 code = 1; }
 message DeniedHttpResponse { HttpStatus status = 1; repeated HeaderValueOption headers = 2; string body = 3; }
-message OkHttpResponse { repeated HeaderValueOption headers = 2; }
+message OkHttpResponse { repeated HeaderValueOption headers = 2; repeated string headers_to_remove = 5; }
 message RpcStatus { int32 code = 1; string message = 2; }
 message CheckResponse { RpcStatus status = 1; oneof http_response { DeniedHttpResponse denied_response = 2;
   OkHttpResponse ok_response = 3; } }

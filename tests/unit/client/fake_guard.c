@@ -323,6 +323,11 @@ struct lapse_guard_session *guard_session_restore(struct lapse_guard *guard, con
     abort();
 }
 
+void guard_set_observation(struct lapse_guard *guard, const struct exposure_report *report)
+{
+    (void)guard, (void)report;
+}
+
 bool guard_list_presenter(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms)
 {
     (void)guard, (void)query, (void)timeout_ms;

@@ -159,6 +159,16 @@ bool guard_list_presenter(struct lapse_guard *guard, const struct lapse_guard_qu
     return !is_lacking;
 }
 
+/* --- Observation (E11) -------------------------------------------------------------------------------------------- */
+
+void guard_set_observation(struct lapse_guard *guard, const struct exposure_report *report)
+{
+    guard_mutex_lock(guard);
+    guard_exposures_set_observation(&guard->shared->sessions.exposures, report);
+    guard_mutex_unlock(guard);
+    guard_wake(guard);
+}
+
 /* --- Sessions ----------------------------------------------------------------------------------------------------- */
 
 /* Assigns a permitted use to a session that is about to start. Returns false if this guard has consumed the grant's

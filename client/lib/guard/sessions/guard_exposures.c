@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "base/sha256.h"
 #include "client/lib/guard/limits.h"
 #include "proto/command/levels.h"
 #include "proto/grant/grant.h"
@@ -55,6 +56,16 @@ static void discard_in_flight(struct guard_exposures *exposures)
     exposures->in_flight = (struct exposure_report){0};
 }
 
+/* Requests a report of the observation, if there is one, and if the cluster would accept that report. */
+static void renew_observation(struct guard_exposures *exposures)
+{
+    if (random_id_is_zero(&exposures->observation.id))
+        return;
+    exposures->observation.version = ++exposures->version;
+    if (exposures->only_checks && exposures->level < LEVEL_SEVENTH)
+        exposures->committed.version = exposures->version;
+}
+
 /* The cluster assumes that a newly registered instance has version 1 of the set of unverified sessions, and that this
  * version is empty. */
 void guard_exposures_reset(struct guard_exposures *exposures)
@@ -69,12 +80,16 @@ void guard_exposures_reset(struct guard_exposures *exposures)
     /* The cluster's history after the reset may have lower revisions. A scan that is running now completes, but does
      * not count as evidence. */
     exposures->scan.wanted = exposures->scan.started = exposures->scan.verified = 0;
+    renew_observation(exposures);
 }
 
 void guard_exposures_set_level(struct guard_exposures *exposures, uint32_t level)
 {
     exposures->version += exposures->level < LEVEL_SEVENTH && level >= LEVEL_SEVENTH && exposures->presenters_len > 0;
+    const bool has_changed = exposures->level != level;
     exposures->level = level;
+    if (has_changed)
+        renew_observation(exposures);
 }
 
 /* --- The set ------------------------------------------------------------------------------------------------------ */
@@ -239,6 +254,50 @@ bool guard_exposures_lacks_presenter(const struct guard_exposures *exposures, st
            !is_listed(exposures->committed.presenters, exposures->committed.presenters_truncated, name);
 }
 
+/* --- Observation (E11) -------------------------------------------------------------------------------------------- */
+
+void guard_exposures_set_observation(struct guard_exposures *exposures, const struct exposure_report *report)
+{
+    exposures->observation.id = report->observation;
+    CHECK(slice_to_cstr(report->observed, exposures->observation.observed, sizeof exposures->observation.observed));
+    CHECK(slice_to_cstr(report->observed_subjects, exposures->observation.subjects,
+                        sizeof exposures->observation.subjects));
+    exposures->observation.observes = report->observes;
+    exposures->observation.lists_subjects = report->lists_observed_subjects;
+    renew_observation(exposures);
+}
+
+bool guard_exposures_lacks_observation(const struct guard_exposures *exposures)
+{
+    return exposures->observation.observed[0] != '\0' && exposures->committed.version < exposures->observation.version;
+}
+
+/* Adds the observation to a report whose `sessions` are still empty. A cluster below feature level 7 has no
+ * observations, so each observed pattern becomes an unverified session with unknown grants. */
+static void add_observation(const struct guard_exposures *exposures, struct exposure_report *report,
+                            struct buf *sessions)
+{
+    struct slice observed = slice_str(exposures->observation.observed);
+    if (exposures->level >= LEVEL_SEVENTH) {
+        report->observation = exposures->observation.id;
+        report->observed = observed;
+        report->observes = exposures->observation.observes;
+        report->observed_subjects = slice_str(exposures->observation.subjects);
+        report->lists_observed_subjects = exposures->observation.lists_subjects;
+        return;
+    }
+    struct wire_writer writer = wire_writer(sessions);
+    struct unverified_session session = {.reason = slice_str("the proxy may only observe, and then ignores denials")};
+    while (scope_next(&observed, &session.resource)) {
+        uint8_t hash[SHA256_BYTES];
+        sha256_of(&session.resource, 1, hash);
+        for (size_t i = 0; i < sizeof session.id.bytes; i++)
+            session.id.bytes[i] = exposures->observation.id.bytes[i] ^ hash[i];
+        unverified_session_put(&writer, FIELD_EXPOSURE_REPORT_SESSIONS, &session);
+    }
+    CHECK(!writer.failed);
+}
+
 /* --- Evidence ----------------------------------------------------------------------------------------------------- */
 
 void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan)
@@ -312,6 +371,7 @@ void guard_exposures_write(struct guard_exposures *exposures, uint64_t settled, 
     struct unverified_entry *entry;
     struct buf sessions;
     buf_init(&sessions, LIMIT_EXPOSURE_REPORT_BYTES);
+    add_observation(exposures, &report, &sessions);
     TAILQ_FOREACH (entry, &exposures->entries, in_set) {
         report.truncated = report.truncated || !append_entry(exposures, entry, &sessions);
         entry->is_in_flight = !report.truncated;

@@ -55,6 +55,14 @@ struct guard_exposures {
     char presenters[LIMIT_PRESENTER_BYTES];
     size_t presenters_len;
     bool presenters_truncated;
+    bool only_checks; /* The point has TERMINATION_NONE, so the cluster accepts only reports of an observation. */
+    /* ExposureReport.observation and the following fields, and the version of the set that first had them. */
+    struct {
+        struct random_id id;
+        char observed[LIMIT_SCOPE + 1], subjects[LIMIT_PRESENTER_BYTES + 1];
+        bool observes, lists_subjects;
+        uint64_t version;
+    } observation;
     struct {
         enum guard_scan_phase phase;
         /* The revisions as of which a scan for leftover sessions was last requested, started and verified. */
@@ -67,7 +75,7 @@ void guard_exposures_init(struct guard_exposures *exposures);
 void guard_exposures_free(struct guard_exposures *exposures);
 /* Resets the report state for a new instance, for which the cluster has no report. */
 void guard_exposures_reset(struct guard_exposures *exposures);
-/* Sets the feature level that a new stream has reported. */
+/* Sets the feature level that a new stream or an event has reported. */
 void guard_exposures_set_level(struct guard_exposures *exposures, uint32_t level);
 
 /* Adds a session to the set, or replaces `entry` if that is not NULL. Copies the session. Returns the entry, or NULL
@@ -94,6 +102,10 @@ void guard_exposures_list_grants(struct guard_exposures *exposures, struct slice
 void guard_exposures_add_presenter(struct guard_exposures *exposures, struct slice name);
 /* Returns true if a session of this presenter must wait for the commit of a report with its name. */
 bool guard_exposures_lacks_presenter(const struct guard_exposures *exposures, struct slice name);
+/* Copies the observation from `report` for the next reports (E11). */
+void guard_exposures_set_observation(struct guard_exposures *exposures, const struct exposure_report *report);
+/* Returns true if resources are observed, and the cluster has not committed the current observation. */
+bool guard_exposures_lacks_observation(const struct guard_exposures *exposures);
 /* Requests a report that accounts for all sessions that had to be terminated up to `revision`. With `needs_scan`, it
  * also requests a scan that starts after that revision. */
 void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan);

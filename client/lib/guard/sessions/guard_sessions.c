@@ -31,6 +31,7 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
     TAILQ_INIT(&sessions->round_robin);
     STAILQ_INIT(&sessions->reports_in_flight);
     guard_exposures_init(&sessions->exposures);
+    sessions->exposures.only_checks = !options->reports_exposures;
 }
 
 static void free_session(struct guard_sessions *sessions, struct lapse_guard_session *session);

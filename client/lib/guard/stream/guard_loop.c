@@ -119,6 +119,15 @@ static void confirm_sessions(struct lapse_guard *guard)
         guard->callbacks.on_scan(guard->arg);
 }
 
+/* Returns true if a receipt would overtake the report that access is only observed (E11). */
+static bool lacks_observation(struct lapse_guard *guard)
+{
+    guard_mutex_lock(guard);
+    const bool is_lacking = guard_exposures_lacks_observation(&guard->shared->sessions.exposures);
+    guard_mutex_unlock(guard);
+    return is_lacking;
+}
+
 static void on_timer(uv_timer_t *timer);
 
 static void arm_timer(struct lapse_guard *guard, int64_t due_us)
@@ -141,7 +150,8 @@ static void run_iteration(struct lapse_guard *guard)
         guard_publish(guard);
     int64_t due_us = check_sessions(guard);
     report_state(guard, now_us);
-    guard_state_receive(&guard->writer->state);
+    if (!lacks_observation(guard))
+        guard_state_receive(&guard->writer->state);
     run_session_callbacks(guard);
     confirm_sessions(guard);
     guard_second_stream_update(guard, now_us);

@@ -76,6 +76,15 @@ static void handle_exposure_event(struct lapse_guard *guard, const struct lapse_
     guard_mutex_unlock(guard);
 }
 
+static void handle_level_event(struct lapse_guard *guard, const struct lapse_event *event)
+{
+    guard_mutex_lock(guard);
+    struct guard_exposures *exposures = &guard->shared->sessions.exposures;
+    if (event->level > exposures->level) /* A stream that resumes can repeat an earlier raise. */
+        guard_exposures_set_level(exposures, event->level);
+    guard_mutex_unlock(guard);
+}
+
 static void handle_lock_event(struct lapse_guard *guard, struct guard_locks *locks, const struct lapse_event *event)
 {
     guard_missed_locks_note(guard, &event->lock, event->type == LAPSE_EVENT_UNLOCKED);
@@ -176,6 +185,8 @@ static void apply_event(struct lapse_guard *guard, struct guard_cache *cache, st
         handle_session_ending(guard, &event->session);
     else if (event->type == LAPSE_EVENT_POINT_ENDED || event->type == LAPSE_EVENT_EXPOSURE_OPENED)
         handle_exposure_event(guard, event);
+    else if (event->type == LAPSE_EVENT_LEVEL_RAISED)
+        handle_level_event(guard, event);
     else if (*event->grant.id != '\0')
         handle_grant_event(guard, cache, event);
 }
