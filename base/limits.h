@@ -201,9 +201,8 @@
 #define LIMIT_REVIEW_MS_MAX (7LL * 24 * 3600 * 1000)
 /* Maximum length of the error message that a node stores with a denial, for `lapse why`. */
 #define LIMIT_REFUSAL_MESSAGE 320
-/* Number of hash buckets in which a guard keeps the denials that it has not yet reported to a node. The subject's name
- * selects the bucket. */
-#define LIMIT_GUARD_REFUSAL_SETS 32u
+/* Maximum number of distinct denials in one report of a guard. It sends about one report per second. */
+#define LIMIT_REFUSALS_PER_REPORT 256u
 /* Minimum interval between two reports of one `lapse probe` about the same target. */
 #define LIMIT_PROBE_REPORT_MS 10000
 /* Maximum number of databases for which one principal reports standing access, so that it cannot exhaust

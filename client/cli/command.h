@@ -162,6 +162,7 @@ extern const struct cli_command command_list;
 extern const struct cli_command command_token;
 extern const struct cli_command command_check;
 extern const struct cli_command command_why;
+extern const struct cli_command command_denials;
 extern const struct cli_command command_eligibility_put;
 extern const struct cli_command command_eligibility_list;
 extern const struct cli_command command_eligibility_certify;

@@ -39,6 +39,7 @@ const struct cli_command *const cli_commands[] = {
     &command_sessions_terminate,
     &command_logins,
     &command_points,
+    &command_denials,
     &command_task_list,
     &command_task_show,
 

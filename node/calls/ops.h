@@ -43,6 +43,7 @@ enum core_op {
     CORE_POINTS,         /* `points` -> ListPointsResponse */
     CORE_FIND_POINTS,    /* `addresses` -> FindPointsResponse */
     CORE_EXPOSURES,      /* `exposures` -> ListExposuresResponse */
+    CORE_DENIALS,        /* `denials` -> ListDenialsResponse */
     CORE_SESSIONS,       /* `sessions` -> ListSessionsResponse */
     CORE_BARRIER,        /* `barrier` -> GetBarrierResponse */
     CORE_AWAITED_POINTS, /* -> the instances that open barriers wait for, as a sorted array of `struct random_id` */
@@ -196,6 +197,13 @@ union core_op_state {
         struct grant_query query; /* Without a resource, the query covers all refusals of the subject. */
         int64_t at_ms;            /* The refusals nearest to this time are returned (see ExplainRequest). */
     } explain;
+    struct core_denials {
+        struct slice resource;
+        int64_t since_ms, until_ms;
+        uint64_t cursor;
+        uint32_t page_size;
+        bool lists_progress;
+    } denials;
     struct core_objects {
         enum object_kind kind;
         struct slice prefix; /* Selects names with this prefix. */

@@ -361,8 +361,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     TAILQ_INIT(&edge->with_slot);
     for (int path = 0; path < POINT_PATHS; path++)
         fair_queue_init(&edge->windows[path].line);
-    /* Accept at most LIMIT_REFUSALS refusal reports per second from points, because the node's table holds no more. */
-    h2_budget_init(&edge->refusals, LIMIT_REFUSALS, LIMIT_REFUSALS, clock_boot_ms());
+    h2_budget_init(&edge->refusals, LIMIT_REFUSALS_PER_SECOND, LIMIT_REFUSALS_PER_SECOND, clock_boot_ms());
     lapse_result result = tls_listen(loop, options->config->client.host, options->port, options->use, edge->identity,
                                      &tls, on_accept, edge, &edge->listener, error);
     if (!lapse_is_ok(result)) {

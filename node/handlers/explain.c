@@ -1,4 +1,6 @@
-/* Explains why access is or was refused, for `lapse why`. */
+/* Reads the recorded denials, for `lapse why` and `lapse denials`. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "node/calls/denials.h"
@@ -38,5 +40,30 @@ void handle_explain(struct core_call *call)
     for (uint32_t i = 0; i < n; i++)
         refusal_put(&writer, API_FIELD_EXPLAIN_RESPONSE_REFUSALS, &found[i]);
     free(found);
+    core_call_finish(call, proto_written(&writer));
+}
+
+void handle_denials(struct core_call *call)
+{
+    const struct core_denials *query = &call->state.denials;
+    struct denials *denials = call->handlers->parts.denials;
+    const struct denial_filter filter = {query->resource, query->since_ms, query->until_ms};
+    struct wire_writer writer = wire_writer(&call->response);
+    char token[17] = "";
+    list_denials_response_write(
+        &writer, &(struct list_denials_response){.epoch = call->epoch,
+                                                 .revision = call->revision,
+                                                 .time_ms = call->time_ms,
+                                                 .node_id = call->context->config.node_id,
+                                                 .retained_since_ms = denials_retained_since_ms(denials)});
+    if (query->lists_progress)
+        denials_request_progress(denials);
+    const uint64_t next =
+        query->lists_progress
+            ? denial_coverage_list(denials_get_coverage(denials), query->cursor, query->page_size, &writer)
+            : denial_table_list(denials_get_table(denials), &filter, query->cursor, query->page_size, &writer);
+    if (next != 0)
+        (void)snprintf(token, sizeof token, "%016" PRIx64, next);
+    list_denials_response_write(&writer, &(struct list_denials_response){.next_page_token = slice_str(token)});
     core_call_finish(call, proto_written(&writer));
 }

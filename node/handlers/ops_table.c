@@ -83,6 +83,9 @@ const struct core_op_spec core_ops[CORE_OPS] = {
                      .denial = "only operators and auditors may list enforcement points"},
     [CORE_FIND_POINTS] = {handle_find_points, .quorum = true, .is_long = true},
     [CORE_EXPOSURES] = {handle_exposures, .quorum = true, .is_long = true},
+    [CORE_DENIALS] = {handle_denials, .quorum = true, .is_long = true, .roles = ROLE_OPERATOR | ROLE_AUDITOR,
+                      .denial = "only operators and auditors may list denials: ask one of them, or see your own with "
+                                "`lapse why`"},
     [CORE_SESSIONS] = {handle_sessions, .quorum = true, .stale = true, .is_long = true},
     [CORE_BARRIER] = {handle_barrier, .quorum = true, .stale = true, .is_long = true},
     [CORE_AWAITED_POINTS] = {handle_awaited_points, .is_internal = true},

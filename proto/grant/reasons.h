@@ -10,6 +10,8 @@
 #include <stdbool.h>
 
 #define REASON_MESSAGE_SIZE 1024
+/* The reason of a lapse.v1.Refusal that counts denials whose details were discarded, because a table was full. */
+#define REASON_OVERFLOW "OVERFLOW"
 
 /* The values for the suggested command. A member that is NULL or "" leaves a placeholder such as RESOURCE in the
  * command. */

@@ -125,7 +125,8 @@ LISTS = """Audit/Query Audit/Head Cluster/Status Cluster/ListMembers Cluster/Lis
     Eligibilities/ListCampaigns Enforcement/ListPoints Enforcement/ListSessions Enforcement/ListExposures Grants/List
     Grants/ListOffers Grants/Watch Lifecycle/GetSettings Lifecycle/ListHolds Lifecycle/ListHeld Locks/List Logins/List
     Logins/ListIssuers Logins/ListAccounts Policies/List Reviews/List RoleExpiries/List Scim/ListClients
-    Scim/ListResources Scim/ListLeavers Standing/ListScans Standing/ListFindings Tasks/List""".split()
+    Scim/ListResources Scim/ListLeavers Standing/ListScans Standing/ListFindings Tasks/List
+    Enforcement/ListDenials""".split()
 
 EXAMPLES = [
     # Grants

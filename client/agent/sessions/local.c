@@ -124,6 +124,9 @@ static void refuse_session(struct local_client *client, const struct local_reque
     response->permit = response->decision.permit = false;
     response->decision.valid_for_ms = 0;
     response->reason = "SESSION_REFUSED";
+    const struct lapse_guard_query query = agent_query_of(&request->check);
+    guard_record_denial(client->local->sessions.guard, &query, &(struct lapse_guard_decision){0}, response->reason,
+                        false);
     (void)slice_to_cstr(slice_of(error->message, strnlen(error->message, sizeof response->detail - 1)),
                         response->detail, sizeof response->detail);
     send_response(client, local_response_decision(response));

@@ -327,6 +327,7 @@ void agent_local_on_end_session(void *point, struct lapse_guard_session *access,
              LOG_U64("revision", ending->revision), LOG_STR("reason", ending->reason),
              LOG_STR("detail", ending->detail), LOG_I64("pid", session->record.client.pid),
              LOG_STR("description", session->record.description));
+    guard_record_termination(access, ending->reason, false);
     leave_notice(session, ending);
     atomic_store(&session->must_end, true);
     wake(session->owner);

@@ -7,7 +7,6 @@
  * An enforcement point caches only active grants, so it cannot distinguish a revoked grant from one that never existed.
  * The audit log can, and a node returns only the records that the caller may read. */
 #include <inttypes.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,13 +16,11 @@
 #include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/inactive_grant.h"
+#include "client/cli/node_queries.h"
 #include "client/cli/output.h"
-#include "client/lib/link.h"
-#include "net/endpoint_list.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
 
-#define ENDPOINTS_MAX (LINK_ENDPOINTS_MAX + LIMIT_PEERS)
 /* How much later than a denial its cause may be recorded. The time of a point's denial is an estimate, and the events
  * of a bulk revocation or of many expiries follow their effect. */
 #define RECORD_DELAY_MS 5000
@@ -31,96 +28,15 @@
 
 /* --- Querying all nodes ------------------------------------------------------------------------------------------- */
 
-struct node_query {
-    struct explain_state *state;
-    struct lapse_client *client;
-    struct lapse_explanation response; /* The node's response; its node_id is 0 if there was none. */
-    struct lapse_error error;
-};
-
-struct explain_state {
-    pthread_mutex_t lock;
-    pthread_cond_t changed;
-    struct node_query queries[ENDPOINTS_MAX];
-    size_t n, n_done;
-    struct lapse_cluster_status status;
-};
-
-static void on_response(void *arg, const struct lapse_explanation *response, const struct lapse_error *error)
+static void on_response(void *query, const struct lapse_explanation *response, const struct lapse_error *error)
 {
-    struct node_query *query = arg;
-    struct explain_state *state = query->state;
-    pthread_mutex_lock(&state->lock);
-    if (response != NULL)
-        codec_copy(&schema_explanation, response, &query->response);
-    query->error = *error;
-    state->n_done++;
-    pthread_cond_signal(&state->changed);
-    pthread_mutex_unlock(&state->lock);
+    node_query_complete(query, response, response == NULL ? 0 : response->node_id, error);
 }
 
-static lapse_result query_node(struct cli *cli, struct explain_state *state, const char *endpoint,
-                               const struct lapse_explain_args *args, struct lapse_error *error)
+static lapse_result start_query(struct node_query *query, const void *args, uint32_t timeout_ms,
+                                struct lapse_error *error)
 {
-    struct node_query *query = &state->queries[state->n++];
-    query->state = state;
-    const struct lapse_client_options options = cli_node_options(cli, endpoint);
-    lapse_result result = lapse_client_new(&options, &query->client, error);
-    return lapse_is_ok(result)
-               ? lapse_explain_async(query->client, args, cli->timeout_ms, on_response, query, NULL, error)
-               : result;
-}
-
-static size_t count_reachable(const struct lapse_cluster_status *status)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < status->n_nodes; i++)
-        n += strcmp(status->nodes[i].link, "unreachable") != 0;
-    return n;
-}
-
-static const struct lapse_explanation *response_of(const struct explain_state *state, uint64_t node_id)
-{
-    for (size_t i = 0; i < state->n; i++)
-        if (state->queries[i].response.node_id != 0 && (node_id == 0 || state->queries[i].response.node_id == node_id))
-            return &state->queries[i].response;
-    return NULL;
-}
-
-/* Returns the number of completed calls. A node that responds at several endpoints counts once. */
-static size_t count_nodes_done(const struct explain_state *state)
-{
-    size_t n = state->n_done;
-    for (const struct node_query *query = state->queries; query < state->queries + state->n; query++)
-        n -= query->response.node_id != 0 && response_of(state, query->response.node_id) != &query->response;
-    return n;
-}
-
-/* Queries the configured endpoints, and the members that are not among them. */
-static lapse_result query_all_nodes(struct cli *cli, struct explain_state *state, const struct lapse_explain_args *args,
-                                    struct lapse_error *error)
-{
-    struct endpoint_list seeds;
-    struct membership membership;
-    lapse_result result = lapse_ok();
-    cli_list_seeds(cli, &seeds);
-    for (uint32_t i = 0; i < seeds.n && state->n < LINK_ENDPOINTS_MAX && lapse_is_ok(result); i++)
-        result = query_node(cli, state, seeds.items[i], args, error);
-    cli_load_membership(cli, &membership);
-    for (uint32_t i = 0; i < membership.n_nodes && lapse_is_ok(result); i++)
-        if (membership.nodes[i].endpoint[0] != '\0' && !cli_is_seed(cli, membership.nodes[i].endpoint))
-            result = query_node(cli, state, membership.nodes[i].endpoint, args, error);
-    if (lapse_is_ok(result)) {
-        /* Do not wait for nodes that the other nodes cannot reach, because a client would retry them until its
-         * timeout. */
-        pthread_mutex_lock(&state->lock);
-        while (state->n_done < state->n && count_nodes_done(state) < count_reachable(&state->status))
-            CHECK(pthread_cond_wait(&state->changed, &state->lock) == 0);
-        pthread_mutex_unlock(&state->lock);
-    }
-    for (size_t i = 0; i < state->n; i++)
-        lapse_client_free(state->queries[i].client);
-    return result;
+    return lapse_explain_async(query->client, args, timeout_ms, on_response, query, NULL, error);
 }
 
 /* --- Merging the refusals of all nodes ---------------------------------------------------------------------------- */
@@ -147,17 +63,13 @@ static int64_t distance_ms(const struct lapse_refusal *refusal, int64_t at_ms)
 }
 
 /* Returns all refusals, sorted by their distance to `at_ms`. The caller frees the array. */
-static struct refusal_row *collect_refusals(const struct explain_state *state, int64_t at_ms, size_t *n)
+static struct refusal_row *collect_refusals(const struct node_queries *nodes, int64_t at_ms, size_t *n)
 {
-    size_t most = 1;
-    for (size_t i = 0; i < state->n; i++)
-        most += state->queries[i].response.n_refusals;
-    struct refusal_row *rows = mem_calloc(most, sizeof *rows);
+    struct refusal_row *rows = mem_calloc(nodes->n_answered * LIMIT_PAGE + 1, sizeof *rows);
     *n = 0;
-    for (size_t i = 0; i < state->n; i++) {
-        const struct lapse_explanation *response = &state->queries[i].response;
-        /* Two endpoints may belong to one node. */
-        for (size_t j = 0; j < response->n_refusals && response_of(state, response->node_id) == response; j++)
+    for (size_t i = 0; i < nodes->n_answered; i++) {
+        const struct lapse_explanation *response = nodes->answered[i]->response;
+        for (size_t j = 0; j < response->n_refusals; j++)
             rows[(*n)++] = (struct refusal_row){&response->refusals[j], response->node_id,
                                                 distance_ms(&response->refusals[j], at_ms)};
     }
@@ -363,28 +275,24 @@ static void print_all(struct cli *cli, const struct lapse_explanation *any, cons
 
 /* --- The command -------------------------------------------------------------------------------------------------- */
 
-static int print_explanation(struct cli *cli, const struct explain_state *state)
+static int print_explanation(struct cli *cli, const struct node_queries *nodes)
 {
-    const struct lapse_explanation *any = response_of(state, 0);
+    const struct lapse_explanation *any = nodes->answered[0]->response;
     int64_t at_ms = cli_number(cli, "at");
     size_t n = 0;
-    if (any == NULL)
-        return cli_fail(&state->queries[0].error);
     at_ms = at_ms > 0 ? at_ms : any->time_ms + at_ms;
-    struct refusal_row *rows = collect_refusals(state, at_ms, &n);
-    for (size_t i = 0; i < state->n && cli_output(cli) == CLI_JSON; i++)
-        if (state->queries[i].response.node_id != 0)
-            output_json_message(cli->out, &schema_explanation, &state->queries[i].response);
+    struct refusal_row *rows = collect_refusals(nodes, at_ms, &n);
+    for (size_t i = 0; i < nodes->n_answered && cli_output(cli) == CLI_JSON; i++)
+        output_json_message(cli->out, &schema_explanation, nodes->answered[i]->response);
     if (cli_output(cli) != CLI_JSON)
         print_all(cli, any, rows, n, at_ms);
     free(rows);
-    for (size_t i = 0; i < state->status.n_nodes; i++) {
-        const struct lapse_node_status *node = &state->status.nodes[i];
-        if (response_of(state, node->id) == NULL)
-            fprintf(stderr, "Node %" PRIu64 " was not queried, so its refusals are missing from this output: %s.\n",
-                    node->id,
-                    strcmp(node->link, "unreachable") == 0 ? "it is unreachable"
-                                                           : "the node is not in --endpoints, or it did not respond");
+    for (size_t i = 0; i < nodes->status.n_nodes; i++) {
+        const char *cause = node_queries_explain_absence(nodes, &nodes->status.nodes[i]);
+        if (cause != NULL)
+            output_escaped(stderr,
+                           "Node %" PRIu64 " was not queried, so its refusals are missing from this output: %s.\n",
+                           nodes->status.nodes[i].id, cause);
     }
     return n > 0 ? CLI_OK : CLI_NO_MATCH;
 }
@@ -397,16 +305,11 @@ static int cmd_why(struct cli *cli)
                                             .action = is_general ? NULL : cli->operands[cli->n_operands - 1],
                                             .at_ms = cli_number(cli, "at")};
     struct lapse_error error;
-    struct explain_state *state = mem_calloc(1, sizeof *state);
-    CHECK(pthread_mutex_init(&state->lock, NULL) == 0 && pthread_cond_init(&state->changed, NULL) == 0);
-    lapse_result result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &state->status, &error);
-    if (lapse_is_ok(result))
-        result = query_all_nodes(cli, state, &args, &error);
-    int code = lapse_is_ok(result) ? print_explanation(cli, state) : cli_fail(&error);
-    for (size_t i = 0; i < state->n; i++)
-        lapse_explanation_free(&state->queries[i].response);
-    lapse_cluster_status_free(&state->status);
-    free(state);
+    struct node_queries *nodes = NULL;
+    const struct node_call call = {start_query, &args, &schema_explanation, sizeof(struct lapse_explanation)};
+    const int code =
+        lapse_is_ok(node_queries_run(cli, &call, &nodes, &error)) ? print_explanation(cli, nodes) : cli_fail(&error);
+    node_queries_free(nodes);
     return code;
 }
 

@@ -170,16 +170,15 @@ static void add_flag(struct document *document, const char *flag, const char *na
     add_argument(document, value);
 }
 
-static struct document *document_new(struct console_exchange *exchange, const char *command, const char *subcommand)
+/* Returns a job that runs `command` as the user, and whose output has the media type `type`. */
+static struct document *command_new(struct console_exchange *exchange, const char *command, const char *type)
 {
     struct document *document = mem_calloc(1, sizeof *document);
-    const char *format = exchange_argument(exchange, "format");
-    bool is_json = format != NULL && strcmp(format, "json") == 0;
     document->documents = exchange->console->documents;
     document->exchange = exchange;
     document->job.run = run_job;
     document->job.owner = exchange->charge.owner;
-    document->type = is_json ? EXCHANGE_JSON : EXCHANGE_HTML;
+    document->type = type;
     exchange->work = document;
     exchange->free_work = free;
     add_argument(document, "lapse");
@@ -193,6 +192,14 @@ static struct document *document_new(struct console_exchange *exchange, const ch
         add_argument(document, flags[i][1]);
     }
     add_argument(document, command);
+    return document;
+}
+
+static struct document *document_new(struct console_exchange *exchange, const char *command, const char *subcommand)
+{
+    const char *format = exchange_argument(exchange, "format");
+    bool is_json = format != NULL && strcmp(format, "json") == 0;
+    struct document *document = command_new(exchange, command, is_json ? EXCHANGE_JSON : EXCHANGE_HTML);
     if (subcommand != NULL)
         add_argument(document, subcommand);
     add_argument(document, "--format");
@@ -249,6 +256,17 @@ void documents_serve_who(struct console_exchange *exchange)
     add_flag(document, "--to", "to");
     add_argument(document, "--");
     add_argument(document, resource);
+    submit_document(document);
+}
+
+void documents_serve_denials(struct console_exchange *exchange)
+{
+    struct document *document = command_new(exchange, "denials", EXCHANGE_JSON);
+    add_argument(document, "--output");
+    add_argument(document, "json");
+    add_flag(document, "--resource", "resource");
+    add_flag(document, "--since", "from");
+    add_flag(document, "--until", "to");
     submit_document(document);
 }
 

@@ -156,6 +156,7 @@ static const struct route {
     {MHD_HTTP_METHOD_GET, "/console/report", documents_serve_report, false},
     {MHD_HTTP_METHOD_GET, "/console/campaign/", documents_serve_campaign, false},
     {MHD_HTTP_METHOD_GET, "/console/who", documents_serve_who, false},
+    {MHD_HTTP_METHOD_GET, "/console/denials", documents_serve_denials, false},
     {NULL, "/lapse.v1.", calls_serve, false},
 };
 

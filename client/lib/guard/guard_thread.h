@@ -18,6 +18,8 @@ struct guard_traits {
     bool never_adopts;         /* A scan terminates all sessions that it finds, so it needs no lifted locks. */
     bool lists_presenters; /* The program calls guard_list_presenter before it starts a session of another subject. */
     struct lapse_bytes boot_id; /* As in lapse.v1.Registration. It is copied. */
+    /* The program calls guard_record_denial and guard_record_termination, so the guard records neither by itself. */
+    bool records_denials;
     /* The state to inherit, or NULL (guard_handover.h). It requires `defers_registration`, and is copied. */
     const struct handover_guard *predecessor;
 };
@@ -75,6 +77,13 @@ void guard_session_retain_grant(struct lapse_guard_session *session);
 /* Returns whether the guard could reach only one of several nodes at its last lease renewal. Any thread may call this
  * function. */
 bool guard_reaches_only_one_node(const struct lapse_guard *guard);
+/* Records a denial for `lapse denials` and `lapse why`. The subject is that of `decision` if it has one. A string that
+ * is not valid text is recorded as empty. `is_observed` means that the program has permitted the access nevertheless.
+ * Any thread may call this function. */
+void guard_record_denial(struct lapse_guard *guard, const struct lapse_guard_query *query,
+                         const struct lapse_guard_decision *decision, const char *reason, bool is_observed);
+/* Like guard_record_denial, for the termination of a session that is not closed yet. */
+void guard_record_termination(struct lapse_guard_session *session, const char *reason, bool is_observed);
 /* Returns the outages so far, including one in progress. Any thread may call this function. */
 struct guard_outages guard_get_outages(struct lapse_guard *guard);
 /* Records that a user within its share was rejected, because other users have filled a capacity of the program. The

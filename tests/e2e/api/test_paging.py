@@ -44,6 +44,7 @@ PAGED = {
     ),
     "Eligibilities/List": Row("eligibilities", "name", "eligibility list --output json"),
     "Eligibilities/ListCampaigns": Row("campaigns", "name", "campaign list --output json"),
+    "Enforcement/ListDenials": Row("denials", "subject", "denials --output json"),
     "Enforcement/ListExposures": Row("exposures", "point", "exposures --output json"),
     "Enforcement/ListPoints": Row("points", "id", "points --output json"),
     "Enforcement/ListSessions": Row("sessions", "description", "sessions --output json"),
@@ -195,6 +196,7 @@ def add_points(cluster, stack):
         point = stack.enter_context(Point(cluster, f"point{i}", lease_ms=60_000))
         started = {"session": uuid.uuid4().bytes, "grant_id": grant.id, "description": f"session{i}", "sequence": 1}
         point.send(session_started=started)
+        point.send(refusal={"subject": f"user:denied{i}", "reason": "STALE", "count": N - i})
         # A page of offers has no size. It ends after 256 actions have been evaluated.
         entries = [{"resource": f"db/{i}/{k}", "actions": ["read", *(f"a{n}" for n in range(15))]} for k in range(8)]
         catalog = {"point": point.name, "entries": entries, "connectable": True}
@@ -241,6 +243,8 @@ def test_pages_have_each_item_once_and_the_command_reads_all_of_them(cluster, na
     with small_pages(cluster, row.user) as (relay, lapse):
         done = lapse(*row.command.split())
     printed = [json.loads(line) for line in done.stdout.splitlines()]
+    if name == "Enforcement/ListDenials":  # This command prints one object, with sorted rows.
+        printed, expected = printed[0]["denials"], sorted(expected)
     assert [item.get("record", item)[row.key] for item in printed] == list(map(str, expected)), done.stderr
     assert relay.calls[name] > 1
 

@@ -5,6 +5,7 @@ import base64
 import contextlib
 import hashlib
 import itertools
+import json
 import os
 import shutil
 import socket
@@ -259,6 +260,17 @@ class Calls(WithCluster):
         self.assertEqual(console.info()["name"], "user:dev1")
         put("dev2")
         eventually("calls are made with the new one", lambda: console.info()["name"] == "user:dev2")
+
+    def test_denials_are_those_of_the_command_and_need_its_roles(self):
+        with Point(self.cluster, "denying", scope=["web/*"]) as point:
+            point.send(refusal={"subject": "user:dev1", "resource": "web/a", "reason": "NO_GRANT", "count": 3})
+            point.deregister()
+            eventually("the point has left", lambda: not point.reader.is_alive())
+        shown = self.console("auditor").ask("/console/denials?resource=web/*&from=-1h").json
+        listed = json.loads(self.cluster.output("auditor", "denials", "--resource", "web/*", "--output", "json"))
+        self.assertEqual([row["denied"] for row in shown["denials"]], [3])
+        self.assertEqual((shown["denials"], shown["gaps"]), (listed["denials"], listed["gaps"]))
+        self.assertEqual(self.console("dev2").ask("/console/denials").status, 403)
 
     def test_evidence_and_reports_as_pages_and_as_documents(self):
         grant = self.cluster.request_active(resource="db/prod/evidence")

@@ -33,6 +33,17 @@ lapse_result guard_open_with_traits(const struct lapse_guard_options *options, s
     return lapse_guard_open(options, callbacks, arg, guard, error);
 }
 
+void guard_record_denial(struct lapse_guard *guard, const struct lapse_guard_query *query,
+                         const struct lapse_guard_decision *decision, const char *reason, bool is_observed)
+{
+    (void)guard, (void)query, (void)decision, (void)reason, (void)is_observed;
+}
+
+void guard_record_termination(struct lapse_guard_session *session, const char *reason, bool is_observed)
+{
+    (void)session, (void)reason, (void)is_observed;
+}
+
 void guard_register(struct lapse_guard *guard)
 {
     (void)guard;

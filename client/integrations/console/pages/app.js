@@ -19,6 +19,7 @@ import { person, plain } from './text.js';
 import { Button, Command, Failure, Icon, Loading, Notices, ignoreSecondClicks, useAction } from './ui.js';
 import { Agents, useAgentCount } from './agents.js';
 import { Cluster } from './cluster.js';
+import { Denials } from './denials.js';
 import { LAST_DAY, Probes } from './probes.js';
 import { Evidence } from './evidence.js';
 import { Exposures, useExposureCount } from './exposures.js';
@@ -44,6 +45,7 @@ const PAGES = [
     page: Exposures,
     roles: ['operator', 'auditor'],
   },
+  { path: 'denials', name: 'Denials', icon: 'denials', page: Denials, roles: ['operator', 'auditor'] },
   { path: 'cluster', name: 'Cluster', icon: 'cluster', page: Cluster, roles: ['operator', 'auditor'] },
   { path: 'probes', name: 'Probes', icon: 'probes', page: Probes, roles: ['operator', 'auditor', 'approver'] },
   {

@@ -26,12 +26,12 @@ export function Evidence({ path, query }) {
       <a class="button" href=${link('evidence', 'report', { from: '-30d' })}>Report of the last 30 days</a>
     <//>
     <${Campaigns} />
-    <${Search} key=${query} query=${query} />
+    <${Search} key=${query} page="evidence" query=${query} />
     ${query.get('resource') && html`<${AccessHistory} key=${`response ${query}`} query=${query} />`}`;
 }
 
 /** Returns {content, error} for a document that the console generates. */
-function useDocument(name, query) {
+export function useDocument(name, query) {
   const [view, setView] = useState({});
   useEffect(() => {
     let wanted = true;
@@ -50,18 +50,19 @@ function useDocument(name, query) {
 
 // --- Access to a resource in a period --------------------------------------------------------------------------------
 
-function Search({ query }) {
+/** The form for a resource and a period, which become the query of `page`. With `isOptional`, the resource may be empty. */
+export function Search({ page, query, isOptional = false }) {
   const [resource, setResource] = useState(query.get('resource') ?? '');
   const [from, setFrom] = useState(query.get('from') ?? PERIODS[0][0]),
     [to, setTo] = useState(query.get('to') ?? '');
   const period = from.startsWith('-') ? from : '';
   const search = event => {
     event.preventDefault();
-    go('evidence', { resource: resource.trim(), from, ...(!period && to && { to }) });
+    go(page, { resource: resource.trim(), from, ...(!period && to && { to }) });
   };
   return html`
     <form class="card question" onSubmit=${search} role="search">
-      <${Field} label="Resource" required placeholder="db/prod/orders" hint="A resource, or a subtree such as db/prod/*" spellcheck="false"
+      <${Field} label="Resource" required=${!isOptional} placeholder="db/prod/orders" hint="A resource, or a subtree such as db/prod/*" spellcheck="false"
         value=${resource} onValue=${setResource} />
       <${Choice} label="When" options=${PERIODS} isChosen=${value => value === period} onValue=${setFrom} />
       ${
@@ -79,11 +80,14 @@ function Search({ query }) {
 /** Converts the local time of a datetime-local field, which has no time zone, to UTC. */
 const inZone = text => (text.includes('T') ? new Date(text).toISOString().replace(/\.\d+/, '') : text);
 
+/** Returns the times `from` and `to` of a query of Search, as the console's documents accept them. */
+export const periodOf = query =>
+  Object.fromEntries(['from', 'to'].filter(name => query.get(name)).map(name => [name, inZone(query.get(name))]));
+
 function AccessHistory({ query }) {
-  const times = ['from', 'to'].filter(name => query.get(name)).map(name => [name, inZone(query.get(name))]);
   const { content, error } = useDocument('who', {
     resource: query.get('resource'),
-    ...Object.fromEntries(times),
+    ...periodOf(query),
     format: 'json',
   });
   if (!content) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;

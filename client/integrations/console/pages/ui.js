@@ -15,6 +15,7 @@ const ICONS = {
   waiting: 'M2 9.5 4 3h8l2 6.5V13H2zM2 9.5h3.5L6.5 11h3l1-1.5H14',
   revoke: 'M8 14.5a6.5 6.5 0 1 1 0-13 6.5 6.5 0 0 1 0 13M3.5 12.5l9-9',
   exposures: 'M8 2 14.5 13.5h-13zM8 6.5v3M8 11.5h.01',
+  denials: 'M8 14A6 6 0 1 0 8 2a6 6 0 0 0 0 12M5 8h6',
   cluster: 'M2 3h12v4H2zM2 9h12v4H2zM4.5 5h.01M4.5 11h.01',
   probes: 'M4 14V2h8v12M2 14h12M9.5 8h.01',
   standing: 'M5 13.5a3 3 0 1 1 0-6 3 3 0 0 1 0 6M7.2 8.3 13.5 2M11.5 4l2 2',

@@ -182,6 +182,7 @@ lapse_result guard_open_on(struct client_thread *thread, struct guard_traits tra
         .defers_registration = traits.defers_registration,
         .retains_grants = traits.starts_sessions || options->termination != LAPSE_TERMINATION_NONE,
         .supervised_units = traits.supervised_units,
+        .records_denials = traits.records_denials,
         .lists_presenters = traits.lists_presenters && options->termination != LAPSE_TERMINATION_NONE,
         .boot_id_len = traits.boot_id.len};
     CHECK(traits.boot_id.len <= sizeof settings.boot_id);
@@ -214,6 +215,7 @@ lapse_result guard_open_on(struct client_thread *thread, struct guard_traits tra
         !traits.never_adopts && guard->callbacks.on_scan != NULL && settings.termination != LAPSE_TERMINATION_NONE;
     guard_history_init(guard, options->history, &head);
     guard_missed_locks_reset(guard);
+    guard_denials_init(guard, traits.predecessor != NULL);
     if (traits.predecessor != NULL)
         guard_inherit(guard, traits.predecessor);
     result = guard_reaper_new(&guard->reaper, error);

@@ -9,6 +9,7 @@
 #include "client/lib/guard/ending_times.h"
 #include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/sessions/guard_shared.h"
+#include "client/lib/guard/view/guard_refusals.h"
 #include "client/lib/guard/wide_sessions.h"
 #include "proto/grant/identifiers.h"
 #include "client/lib/reserved.h"
@@ -650,4 +651,15 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
     status->history_rejected = guard->shared->history_rejected;
     status->is_locked = guard->shared->is_locked;
     guard_mutex_unlock(guard);
+}
+
+void guard_record_termination(struct lapse_guard_session *session, const char *reason, bool is_observed)
+{
+    const struct guard_denial denial = {.subject = session->query.subject,
+                                        .resource = session->query.resource,
+                                        .action = session->query.action,
+                                        .reason = slice_str(reason),
+                                        .is_observed = is_observed,
+                                        .is_termination = true};
+    guard_refusals_count(session->guard->refusals, &denial, guard_now_us(session->guard));
 }

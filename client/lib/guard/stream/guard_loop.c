@@ -61,6 +61,8 @@ static void run_session_callbacks(struct lapse_guard *guard)
         grant_id_format(ends ? session->ended_grant : session->group->grant, grant);
         guard->shared->calling = session;
         guard_mutex_unlock(guard);
+        if (ends && !guard->settings.records_denials)
+            guard_record_termination(session, ending.reason, false);
         if (ends)
             callbacks->on_terminate_session(guard->arg, session, &ending);
         else if (what == SESSION_CALL_WARN)

@@ -28,6 +28,16 @@ struct guard_batches {
     bool is_over; /* The last batch before the guard closes is done, so no more are sent. */
 };
 
+/* The state of guard_denials.c. */
+struct guard_denials {
+    struct lapse_denial_progress progress; /* The latest report. Its times are 0 before the first lease. */
+    int64_t started_us;
+    int64_t offset_ms;   /* Cluster time minus local time, at the latest renewal of the lease. */
+    int64_t sent_ms;     /* Cluster time of the latest report. */
+    int64_t earliest_us; /* No report is sent before this time. */
+    int64_t idle_us;     /* From this time on, even an empty report is sent. */
+};
+
 struct guard_loop {
     struct lapse_guard *guard;
     uv_timer_t timer;
@@ -38,8 +48,8 @@ struct guard_loop {
     struct guard_second_stream second;
     struct guard_failover failover;
     struct guard_batches batches;
+    struct guard_denials denials;
     int64_t tokens, tokens_us; /* The token bucket of guard_send.c, and the time of its last refill. */
-    int64_t refusals_due_us;   /* No reports of denied checks are sent before this time. */
     struct guard_head head;    /* The latest signed head. */
     /* The history position last passed to on_history. A new epoch is accepted only if this recovery key has signed
      * it. */
@@ -83,8 +93,22 @@ uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *r
 /* Reschedules the next ping after a pong, which `is_refused` if it has not renewed the lease. */
 void guard_send_on_pong(struct lapse_guard *guard, bool is_refused);
 void guard_deregister(struct lapse_guard *guard, bool leaves_work);
+/* Returns whether a message that is not urgent may be sent. */
+bool guard_may_send(const struct lapse_guard *guard);
+/* Sends a SubscribeRequest whose member `tag` is `member`. The stream must be usable. */
+void guard_send_request(struct lapse_guard *guard, uint32_t tag, const struct codec_message *schema,
+                        const void *member);
 /* Handles the result of a session or exposure report. Returns false if the result is for another request. */
 bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result);
+
+/* --- guard_denials.c ---------------------------------------------------------------------------------------------- */
+
+/* `is_inherited` means that the guard takes over from a predecessor. */
+void guard_denials_init(struct lapse_guard *guard, bool is_inherited);
+/* Notes that `pong` has renewed the lease, which allows a report. */
+void guard_denials_on_pong(struct lapse_guard *guard, const struct guard_pong *pong);
+/* Sends a report if one is due, or the last report if `is_closing`. The stream must be usable. */
+void guard_denials_send(struct lapse_guard *guard, int64_t now_us, bool is_closing);
 
 /* --- guard_history.c ---------------------------------------------------------------------------------------------- */
 

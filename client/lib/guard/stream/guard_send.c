@@ -1,5 +1,5 @@
 /* Sends a guard's messages, in the order of urgency: acks, exposure reports, pings, session reports, uses, batches of
- * use.
+ * use, denials.
  *
  * A node limits the messages of one stream, so a token bucket counts them here. Acks, exposure reports and pings may
  * use the last tokens. Session reports can have a long backlog, so they leave further tokens to all other messages. */
@@ -11,7 +11,6 @@
 #include "client/lib/guard/ending_times.h"
 #include "client/lib/guard/limits.h"
 #include "client/lib/guard/stream/guard_loop.h"
-#include "client/lib/guard/view/guard_refusals.h"
 #include "proto/command/exposure.h"
 #include "proto/command/levels.h"
 #include "proto/lapse/v1/enforcement.pb.h"
@@ -26,7 +25,6 @@
  * the point's rate limit at its node. */
 #define REFUSED_REPORTS_PAUSE_US_MAX 1000000
 #define REFUSED_REPORTS_IN_FLIGHT 8u
-#define REFUSALS_PAUSE_US 900000
 
 /* --- Messages ----------------------------------------------------------------------------------------------------- */
 
@@ -93,8 +91,7 @@ static void send_bytes(struct lapse_guard *guard, struct buf *bytes)
     guard->loop->stream.sender.was_report_last = false;
 }
 
-static void send_request(struct lapse_guard *guard, uint32_t tag, const struct codec_message *schema,
-                         const void *member)
+void guard_send_request(struct lapse_guard *guard, uint32_t tag, const struct codec_message *schema, const void *member)
 {
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_IN);
@@ -102,8 +99,7 @@ static void send_request(struct lapse_guard *guard, uint32_t tag, const struct c
     send_bytes(guard, &bytes);
 }
 
-/* Returns whether a message that is not urgent may be sent. */
-static bool may_send(const struct lapse_guard *guard)
+bool guard_may_send(const struct lapse_guard *guard)
 {
     return guard->loop->tokens > TOKENS_LEFT_TO_ACKS && !guard->loop->stream.sender.is_full;
 }
@@ -160,7 +156,7 @@ static void send_acks(struct lapse_guard *guard, int64_t now_us)
         histogram_add(&guard_confirmation_times, guard_now_us(guard) - sender->unconfirmed_us);
         sender->unconfirmed_us = 0;
     }
-    send_request(guard, lapse_v1_SubscribeRequest_ack_tag, &schema_guard_ack, &ack);
+    guard_send_request(guard, lapse_v1_SubscribeRequest_ack_tag, &schema_guard_ack, &ack);
     sender->received = ack.received;
     sender->enforced = ack.enforced;
 }
@@ -173,7 +169,7 @@ static void announce_close(struct lapse_guard *guard)
     if (!guard->loop->batches.is_closing || sender->has_announced_close)
         return;
     const struct guard_ack ack = {.received = sender->received, .enforced = sender->enforced, .closing = true};
-    send_request(guard, lapse_v1_SubscribeRequest_ack_tag, &schema_guard_ack, &ack);
+    guard_send_request(guard, lapse_v1_SubscribeRequest_ack_tag, &schema_guard_ack, &ack);
     sender->has_announced_close = true;
 }
 
@@ -223,7 +219,7 @@ static void send_ping(struct lapse_guard *guard)
                                     .confirmed = confirmed,
                                     .problem = describe_problem(guard, sent_us, problem),
                                     .reaches_only_one_node = guard->reaches_only_one_node};
-    send_request(guard, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
+    guard_send_request(guard, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
     sender->pinged_us = sent_us;
     sender->pending_pings++;
     /* Add a jitter of 10% in either direction, so that points do not ping simultaneously. */
@@ -291,7 +287,7 @@ static void send_session_started(struct lapse_guard *guard, const struct session
                                                   .description = report->description,
                                                   .started_ms = report->started_ms,
                                                   .sequence = report->sequence};
-    send_request(guard, lapse_v1_SubscribeRequest_session_started_tag, &schema_guard_session_started, &started);
+    guard_send_request(guard, lapse_v1_SubscribeRequest_session_started_tag, &schema_guard_session_started, &started);
 }
 
 static void send_session_ended(struct lapse_guard *guard, const struct session_report *report)
@@ -307,7 +303,7 @@ static void send_session_ended(struct lapse_guard *guard, const struct session_r
                                               .grant_id = report->grant,
                                               .description = report->description,
                                               .started_ms = report->started_ms};
-    send_request(guard, lapse_v1_SubscribeRequest_session_ended_tag, &schema_guard_session_ended, &ended);
+    guard_send_request(guard, lapse_v1_SubscribeRequest_session_ended_tag, &schema_guard_session_ended, &ended);
 }
 
 /* Sends the queued session reports. Returns when more can be sent. */
@@ -321,7 +317,7 @@ static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
     while (!TAILQ_EMPTY(&sessions->round_robin) && sessions->n_in_flight < in_flight_max && !sender->is_full) {
         /* One report may follow each other message, so that those cannot starve the reports either. */
         const bool must_yield = sender->was_report_last && guard->loop->tokens <= TOKENS_LEFT_BY_REPORTS;
-        if (!may_send(guard) || must_yield || now_us < sender->reports_retry_us)
+        if (!guard_may_send(guard) || must_yield || now_us < sender->reports_retry_us)
             return max_i64(now_us + 1000, sender->reports_retry_us);
         const struct session_report *report = session_reports_take(sessions);
         if (report->ended)
@@ -374,7 +370,7 @@ bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_re
 GUARD_NEEDS_MUTEX
 static void send_uses(struct lapse_guard *guard, int64_t now_us)
 {
-    for (struct guard_use *use = TAILQ_FIRST(&guard->shared->uses); use != NULL && may_send(guard);
+    for (struct guard_use *use = TAILQ_FIRST(&guard->shared->uses); use != NULL && guard_may_send(guard);
          use = TAILQ_NEXT(use, entry))
         if (!use->sent && !use->done && use->again_us <= now_us) {
             char grant[GRANT_ID_TEXT_SIZE];
@@ -383,7 +379,7 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
                                                     .grant_id = grant,
                                                     .count = use->count,
                                                     .long_running = use->retainer != NULL};
-            send_request(guard, lapse_v1_SubscribeRequest_use_tag, &schema_guard_use_report, &report);
+            guard_send_request(guard, lapse_v1_SubscribeRequest_use_tag, &schema_guard_use_report, &report);
             use->sent = use->ever_sent = true;
         }
 }
@@ -394,45 +390,13 @@ static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
     int64_t due_us = guard_batches_next(guard, now_us);
     if (due_us > now_us)
         return due_us;
-    if (guard->loop->batches.bytes.len == 0 || !may_send(guard))
+    if (guard->loop->batches.bytes.len == 0 || !guard_may_send(guard))
         return guard->loop->stream.sender.is_full ? INT64_MAX : now_us + 1000;
     static const struct codec_message encoded = {.is_opaque = true};
     const struct lapse_bytes batch = {guard->loop->batches.bytes.data, guard->loop->batches.bytes.len};
-    send_request(guard, lapse_v1_SubscribeRequest_use_batch_tag, &encoded, &batch);
+    guard_send_request(guard, lapse_v1_SubscribeRequest_use_batch_tag, &encoded, &batch);
     guard->loop->stream.sender.has_batch = true;
     return INT64_MAX;
-}
-
-/* --- Refusals ----------------------------------------------------------------------------------------------------- */
-
-/* Converts the local time `at_us` to cluster time. Returns 0 if cluster time is unknown. */
-static int64_t moment_ms(const struct lapse_guard *guard, int64_t at_us, int64_t now_us)
-{
-    int64_t now_ms = guard_state_time_ms(&guard->writer->state, now_us), past_ms = (now_us - at_us) / 1000;
-    return now_ms == INT64_MAX || now_ms < past_ms ? 0 : now_ms - past_ms;
-}
-
-/* Sends recorded denials. They accompany a ping, so they cause no extra wakeup. Each bucket of the denial table
- * contributes at most one row, so a flood of distinct denials neither exceeds the nodes' rate limit nor delays the
- * denials of other subjects. Denials are not acknowledged, and are lost if the node fails. */
-static void send_refusals(struct lapse_guard *guard, int64_t now_us)
-{
-    struct guard_refusal refusal;
-    if (now_us < guard->loop->refusals_due_us)
-        return;
-    guard->loop->refusals_due_us = now_us + REFUSALS_PAUSE_US;
-    for (uint32_t set = 0; set < LIMIT_GUARD_REFUSAL_SETS && may_send(guard); set++)
-        if (guard_refusals_take(guard->refusals, set, &refusal)) {
-            const struct lapse_refusal report = {.subject = refusal.subject,
-                                                 .resource = refusal.resource,
-                                                 .action = refusal.action,
-                                                 .reason = refusal.reason,
-                                                 .grant_id = refusal.grant,
-                                                 .first_ms = moment_ms(guard, refusal.first_us, now_us),
-                                                 .last_ms = moment_ms(guard, refusal.last_us, now_us),
-                                                 .count = refusal.count};
-            send_request(guard, lapse_v1_SubscribeRequest_refusal_tag, &schema_refusal, &report);
-        }
 }
 
 /* --- Entry points ------------------------------------------------------------------------------------------------- */
@@ -440,9 +404,8 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 void guard_deregister(struct lapse_guard *guard, bool leaves_work)
 {
     const struct guard_deregistration deregistration = {.not_ended = leaves_work};
-    guard->loop->refusals_due_us = 0; /* This is the last opportunity to send the recorded denials. */
-    send_refusals(guard, guard_now_us(guard));
-    send_request(guard, lapse_v1_SubscribeRequest_goodbye_tag, &schema_guard_deregistration, &deregistration);
+    guard_denials_send(guard, guard_now_us(guard), true);
+    guard_send_request(guard, lapse_v1_SubscribeRequest_goodbye_tag, &schema_guard_deregistration, &deregistration);
 }
 
 int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
@@ -452,10 +415,8 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
         return INT64_MAX;
     send_acks(guard, now_us);
     announce_close(guard);
-    if (now_us >= next_ping_us(sender)) {
+    if (now_us >= next_ping_us(sender))
         send_ping(guard);
-        send_refusals(guard, now_us);
-    }
     int64_t due_us = next_ping_us(sender);
     guard_mutex_lock(guard);
     due_us = min_i64(due_us, send_exposures(guard, now_us));
@@ -468,5 +429,7 @@ int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
     guard_mutex_unlock(guard);
     if ((waits || (acks_due(guard) && can_confirm(guard))) && now_us + 1000 < due_us)
         due_us = now_us + 1000; /* Wait until the rate limiter's token bucket has refilled. */
-    return min_i64(due_us, send_batch(guard, now_us));
+    due_us = min_i64(due_us, send_batch(guard, now_us));
+    guard_denials_send(guard, now_us, false);
+    return min_i64(due_us, next_ping_us(sender));
 }

@@ -352,6 +352,8 @@ static void handle_pong(struct lapse_guard *guard, const struct guard_message *m
     guard_state_pong(&guard->writer->state, pong->sequence, pong->ttl_ms, pong->time_us + unseen_us);
     guard_failover_on_pong(guard, pong);
     guard_send_on_pong(guard, pong->ttl_ms == 0);
+    if (pong->ttl_ms > 0)
+        guard_denials_on_pong(guard, pong);
     guard_mutex_lock(guard);
     if (!guard->shared->sessions.has_had_lease && guard->writer->state.valid_until_us != 0) {
         guard->shared->sessions.has_had_lease = true;

@@ -53,6 +53,8 @@ struct guard_sender {
     uint32_t retries;         /* Number of consecutive pings that followed a refusal. */
     int64_t reports_retry_us; /* No session report is sent before this time. */
     int64_t reports_pause_us; /* The pause after the last refused session report; 0 once a report is accepted. */
+    bool may_report_denials;  /* A pong has just renewed the lease. */
+    bool accepts_denial_progress, requests_denial_progress; /* As in the latest of these pongs. */
 };
 
 /* One stream. All members are zero while it is CLOSED. */

@@ -233,33 +233,41 @@ void guard_count_decision(struct lapse_guard *guard, bool permit)
     atomic_store_explicit(at, atomic_load_explicit(at, memory_order_relaxed) + 1, memory_order_relaxed);
 }
 
-/* Records a denial under the subject of the decision or the query. A denial without a subject, as for an unknown token,
- * is not recorded. A denial in a forked child is not recorded either, because a mutex may be locked permanently
- * there. */
+/* Records a denial under the subject of the decision or the query. A denial in a forked child is not recorded, because
+ * a mutex may be locked permanently there. */
 __attribute__((noinline)) /* Keep this code out of the path of permitted checks. */
 static void
-record_denial(struct lapse_guard *guard, const struct guard_canonical_query *normalized, int64_t now_us,
-              const struct lapse_guard_decision *decision)
+record_denial(struct lapse_guard *guard, const struct grant_query *canonical,
+              const struct lapse_guard_decision *decision, const char *reason, bool is_observed)
 {
-    struct grant_query canonical = normalized->query;
-    if (decision->subject[0] != '\0')
-        canonical.subject = slice_str(decision->subject);
-    if (canonical.subject.len > 0 && !guard_is_forked(guard))
-        guard_refusals_count(guard->refusals, &canonical, decision, now_us);
+    const struct guard_denial denial = {.subject = decision->subject[0] != '\0' ? slice_str(decision->subject)
+                                                                                : canonical->subject,
+                                        .resource = canonical->resource,
+                                        .action = canonical->action,
+                                        .reason = slice_str(reason),
+                                        .grant = slice_str(decision->grant),
+                                        .is_observed = is_observed};
+    if (!guard_is_forked(guard))
+        guard_refusals_count(guard->refusals, &denial, guard_now_us(guard));
+}
+
+void guard_record_denial(struct lapse_guard *guard, const struct lapse_guard_query *query,
+                         const struct lapse_guard_decision *decision, const char *reason, bool is_observed)
+{
+    struct guard_canonical_query normalized;
+    guard_read_begin();
+    if (!guard_canonicalize_query(guard_view(guard), query, &normalized))
+        normalized.query.subject = (struct slice){0};
+    guard_read_end();
+    record_denial(guard, &normalized.query, decision, reason, is_observed);
 }
 
 void guard_decided(struct lapse_guard *guard, const struct lapse_guard_query *query,
                    const struct lapse_guard_decision *decision)
 {
-    struct guard_canonical_query normalized;
     guard_count_decision(guard, decision->permit);
-    if (decision->permit)
-        return;
-    guard_read_begin();
-    bool is_named = guard_canonicalize_query(guard_view(guard), query, &normalized);
-    guard_read_end();
-    if (is_named)
-        record_denial(guard, &normalized, guard_now_us(guard), decision);
+    if (!decision->permit && !guard->settings.records_denials)
+        guard_record_denial(guard, query, decision, decision->verdict, false);
 }
 
 bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query *query,
@@ -271,8 +279,8 @@ bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query
     (void)guard_decide(guard_view(guard), query, now_us, &normalized, decision);
     guard_read_end();
     guard_count_decision(guard, decision->permit);
-    if (!decision->permit)
-        record_denial(guard, &normalized, now_us, decision);
+    if (!decision->permit && !guard->settings.records_denials)
+        record_denial(guard, &normalized.query, decision, decision->verdict, false);
     return decision->permit;
 }
 

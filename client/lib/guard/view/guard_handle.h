@@ -40,6 +40,7 @@ struct guard_settings {
     bool adopts_sessions; /* A scan may let the sessions of an earlier process continue. */
     uint32_t supervised_units;
     bool lists_presenters;
+    bool records_denials; /* As in struct guard_traits. */
     uint8_t boot_id[16];
     size_t boot_id_len;
     uint32_t terminate_timeout_ms, pause_ms, max_work_ms;

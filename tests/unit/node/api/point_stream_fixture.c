@@ -114,10 +114,23 @@ struct denials *core_denials(struct core *core)
     return NULL;
 }
 
-void denials_report(struct denials *denials, const struct refusal *refusal)
+bool denials_report(struct denials *denials, const struct refusal *refusal)
 {
     (void)denials;
     f.n_refusals += refusal->count;
+    return true;
+}
+
+void denials_report_progress(struct denials *denials, const struct denial_progress *progress)
+{
+    (void)denials;
+    f.refusals_covered = progress->refusals_sent;
+}
+
+bool denials_is_progress_requested(const struct denials *denials)
+{
+    (void)denials;
+    return false;
 }
 
 int64_t node_clock_time_ms(const struct node_clock *clock)
@@ -457,7 +470,7 @@ void fixture_begin(void)
     mailbox_init(&f.edge.mailbox, &loop, 1024, METRIC_EDGE_MAIL);
     subscription_scheduler_open(&f.edge);
     f.edge.admission = admission_new(&admission_limits);
-    h2_budget_init(&f.edge.refusals, LIMIT_REFUSALS, LIMIT_REFUSALS, f.now_ms);
+    h2_budget_init(&f.edge.refusals, LIMIT_REFUSALS_PER_SECOND, LIMIT_REFUSALS_PER_SECOND, f.now_ms);
     server = (struct edge_connection){.edge = &f.edge};
     server.entry = admission_enter(f.edge.admission, point_peer.principal);
     stream_pair(&loop, &point_peer, &node_peer, 0, &a, &b);

@@ -29,7 +29,8 @@ struct seen {
 };
 
 struct fixture {
-    uint64_t n_refusals; /* Refusals that the point reported and the node forwarded. */
+    uint64_t n_refusals;       /* Refusals that the point reported and the node forwarded. */
+    uint64_t refusals_covered; /* `refusals_sent` of the last DenialProgress that the node forwarded. */
     struct edge edge;
     struct stream_counts streams;
     uint32_t n_history_mismatches;

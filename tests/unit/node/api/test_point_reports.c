@@ -330,10 +330,24 @@ Test(point_reports, G8_user_triggered_refusals_do_not_use_the_report_budget_of_a
         (void)snprintf(message.kind.refusal.subject, sizeof message.kind.refusal.subject, "user:dev%u", i);
         send_message(&message);
     }
-    expect_eq(f.n_refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, "a second's worth, and the rest is forgotten");
+    expect_eq(f.n_refusals, 2 * LIMIT_REFUSALS_PER_REPORT, "a second's worth, and the rest is forgotten");
     send_session_alone(true, 5);
     expect_eq(f.n_written, 2, "earlier reports exceeded the principal's requests per second");
     expect_eq(f.written[1].type, COMMAND_REPORT_SESSION_START);
+}
+
+Test(point_reports, a_report_of_denials_is_covered_only_if_all_of_them_have_arrived)
+{
+    lapse_v1_SubscribeRequest refusal = {.which_kind = SAYS(refusal), .kind.refusal = {.reason = "STALE", .count = 1}};
+    lapse_v1_SubscribeRequest progress = {.which_kind = SAYS(denial_progress), .kind.denial_progress.refusals_sent = 2};
+    register_and_admit();
+    send_message(&refusal);
+    send_message(&progress);
+    expect_eq(f.refusals_covered, 0);
+    progress.kind.denial_progress = (lapse_v1_DenialProgress){.refusals_before = 2, .refusals_sent = 3};
+    send_message(&refusal);
+    send_message(&progress);
+    expect_eq(f.refusals_covered, 3);
 }
 
 Test(point_reports, a_session_report_gets_its_result_only_after_the_commit)

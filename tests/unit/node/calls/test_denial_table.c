@@ -43,6 +43,93 @@ static uint32_t find_refusals(const struct denial_table *refusals, const char *s
     return denial_table_find(refusals, &question, found);
 }
 
+static void save_table(const struct denial_table *refusals, bool is_plain, struct buf *bytes)
+{
+    struct wire_writer writer = wire_writer(bytes);
+    denial_table_save(refusals, is_plain, &writer);
+    expect_not(writer.failed);
+}
+
+static bool load_table(struct denial_table *refusals, struct slice bytes)
+{
+    struct wire_reader reader = wire_reader(bytes);
+    struct wire_field field;
+    while (wire_next(&reader, &field))
+        if (!denial_table_load(refusals, &field))
+            return false;
+    return !reader.failed;
+}
+
+static void count_at_point(struct denial_table *refusals, const char *point, const char *resource, int64_t time_ms)
+{
+    struct refusal refusal = build_refusal("user:dev1", resource, time_ms);
+    refusal.point = slice_str(point);
+    refusal.observed = true;
+    denial_table_count(refusals, &refusal);
+}
+
+/* Reads all pages, and returns the sum of the counts with this reason. */
+static uint64_t sum_listed(const struct denial_table *refusals, const char *reason, int64_t since_ms)
+{
+    uint64_t sum = 0, cursor = 0;
+    struct wire_field field;
+    struct buf bytes;
+    buf_init(&bytes, 1 << 20);
+    struct wire_writer writer = wire_writer(&bytes);
+    do
+        cursor = denial_table_list(refusals, &(struct denial_filter){{0}, since_ms, INT64_MAX}, cursor, 7, &writer);
+    while (cursor != 0);
+    for (struct wire_reader reader = wire_reader(buf_slice(&bytes)); wire_next(&reader, &field);) {
+        struct refusal refusal = {0};
+        expect(refusal_read(field.bytes, &refusal));
+        sum += slice_equal(refusal.reason, slice_str(reason)) ? refusal.count : 0;
+    }
+    buf_free(&bytes);
+    return sum;
+}
+
+Test(denial_table, G8_every_evicted_denial_of_a_point_is_counted_as_an_overflow)
+{
+    for (uint32_t n_points = 1; n_points <= 1000; n_points *= 10) {
+        struct denial_table *refusals = denial_table_new(ROWS);
+        char point[32], resource[32];
+        for (uint32_t i = 0; i < 3000; i++) {
+            (void)snprintf(point, sizeof point, "agent-%u", i % n_points);
+            (void)snprintf(resource, sizeof resource, "web/%u", i);
+            count_at_point(refusals, point, resource, 1000 + i);
+            expect(denial_table_rows(refusals) <= ROWS);
+        }
+        expect(sum_listed(refusals, "OVERFLOW", 0) >= 3000 - ROWS);
+        expect_eq(sum_listed(refusals, "OVERFLOW", 0) + sum_listed(refusals, "NO_GRANT", 0), 3000);
+        denial_table_free(refusals);
+    }
+}
+
+Test(denial_table, a_period_never_omits_a_denial_and_is_nearly_exact_also_after_a_restart)
+{
+    enum { MINUTES = 30 * 24 * 60 };
+    struct denial_table *refusals = denial_table_new(ROWS), *loaded = denial_table_new(ROWS),
+                        *plain = denial_table_new(ROWS);
+    struct buf bytes;
+    buf_init(&bytes, 1 << 20);
+    for (int64_t minute = 1; minute <= MINUTES; minute++)
+        count_at_point(refusals, "agent-1", "web/wiki", minute * 60000);
+    save_table(refusals, false, &bytes);
+    expect(bytes.len <= DENIAL_ROW_BYTES_MAX && load_table(loaded, buf_slice(&bytes)));
+    for (uint64_t n = 1; n <= MINUTES; n *= 3) {
+        const uint64_t listed = sum_listed(loaded, "NO_GRANT", (int64_t)(MINUTES - n + 1) * 60000);
+        expect(listed >= n && listed <= 2 * n);
+    }
+    buf_clear(&bytes);
+    save_table(refusals, true, &bytes);
+    expect(load_table(plain, buf_slice(&bytes)));
+    expect_eq(denial_table_rows(plain), 0, "an older release cannot read an observed denial");
+    buf_free(&bytes);
+    denial_table_free(refusals);
+    denial_table_free(loaded);
+    denial_table_free(plain);
+}
+
 Test(denial_table, G8_a_flood_of_one_refusal_is_one_row)
 {
     struct denial_table *refusals = denial_table_new(ROWS);
@@ -137,12 +224,12 @@ Test(denial_table, refusals_are_serialized_and_a_torn_tail_loses_only_its_entry)
     for (int i = 0; i < 3; i++)
         count_refusal(refusals, "user:dev1", "db/a", 1000 + i);
     count_refusal(refusals, "user:dev1", "db/b", 5000);
-    expect(lapse_is_ok(denial_table_save(refusals, &bytes)));
-    expect(denial_table_load(again, buf_slice(&bytes)));
+    save_table(refusals, true, &bytes);
+    expect(load_table(again, buf_slice(&bytes)));
     expect_eq(find_refusals(again, "user:dev1", "db/a", 0, found), 1);
     expect_eq(found[0].count, 3);
     expect_eq(found[0].first_ms, 1000);
-    expect_not(denial_table_load(torn, slice_of(bytes.data, bytes.len - 1)));
+    expect_not(load_table(torn, slice_of(bytes.data, bytes.len - 1)));
     expect_eq(denial_table_rows(torn), 1);
     buf_free(&bytes);
     denial_table_free(refusals);
