@@ -19,6 +19,8 @@ uint32_t store_exposures_open(const struct store *store);
 uint32_t store_exposures_observed(const struct store *store);
 /* Visits the exposures of the kind EXPOSURE_OBSERVED whose scope overlaps `resource`. */
 void store_observation_list(const struct store *store, struct slice resource, store_exposure_cb visit, void *arg);
+/* Returns true if a registered instance has reported that it permits every request. */
+bool store_point_observes(const struct store *store, const struct point *point);
 /* Returns the EXPOSURE_OBSERVED that a registered instance has reported, or NULL. */
 const struct exposure *store_point_observation(const struct store *store, const struct point *point);
 /* Visits the open exposures that `selector` selects, grouped by principal and enforcement point. Starts after the

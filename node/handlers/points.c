@@ -84,6 +84,7 @@ static void add_registered_points(struct point_page *list)
         add_status(&input, &status, &point);
         add_certificate(call->handlers->parts.leases, &point);
         add_observation(store_point_observation(store, &point), &point);
+        point.observes |= store_point_observes(store, &point);
         if (!add_point(list, &point, point.revision, point.id))
             return;
     }

@@ -201,12 +201,6 @@ static void add_culprit(struct point_tally *tally, enum point_condition conditio
     culprit->contact = load_contact(record);
 }
 
-static bool is_observing(const struct store *store, const struct point *point)
-{
-    const struct exposure *observation = store_point_observation(store, point);
-    return observation != NULL && observation->cause == EXPOSURE_CAUSE_OBSERVING_POINT;
-}
-
 static void count_point(struct point_tally *tally, const struct point_states_input *input, const struct point *point,
                         const struct point_record *record, enum contact_state state)
 {
@@ -216,7 +210,7 @@ static void count_point(struct point_tally *tally, const struct point_states_inp
         add_culprit(tally, state == POINT_SILENT ? POINT_IS_SILENT : POINT_IS_UNKNOWN, point, record);
     else if (state == POINT_SYNCHRONIZING ? is_stalled : record->problem != NULL)
         add_culprit(tally, POINT_CANNOT_SERVE, point, record);
-    if (point->termination == TERMINATION_NONE && !is_observing(input->store, point))
+    if (point->termination == TERMINATION_NONE && !store_point_observes(input->store, point))
         add_culprit(tally, POINT_IS_CHECK_ONLY, point, record);
     if (record->contact_ms - record->confirmed_ms > POINT_STATES_UNCONFIRMED_MS)
         add_culprit(tally, POINT_BLOCKS_RETENTION, point, record);

@@ -3,7 +3,10 @@
  *
  *   report with `observed` --> open --the instance ends--> absent: all subjects match; an operator may attest it
  *                               | ^------- a report of a later instance -------'
- *                               '-- report without `observed` --> resolved */
+ *                               '-- report without `observed` --> resolved
+ *
+ * An instance must count as observing until it ends, even if its successor has taken over the exposure. A check-only
+ * instance has no presenters, so its member `lists_presenters` records that. */
 #include "store/enforcement/observations.h"
 
 #include "store/enforcement/exposures.h"
@@ -115,10 +118,8 @@ void observation_note_end(struct store *store, uint32_t item)
 
 bool point_only_observes(const struct store *store, uint32_t item)
 {
-    const struct exposure *exposure = find_by_item(store, item);
     const struct point_item *point = points_at(&store->points, item);
-    return exposure != NULL && exposure->cause == EXPOSURE_CAUSE_OBSERVING_POINT &&
-           point->termination == TERMINATION_NONE && scope_covers(exposure->scope, store_string(store, point->scope));
+    return point->termination == TERMINATION_NONE && point->lists_presenters;
 }
 
 /* --- Queries ------------------------------------------------------------------------------------------------------ */
@@ -137,6 +138,12 @@ void store_observation_list(const struct store *store, struct slice resource, st
             !visit(arg, exposure, store_object_at(store, OBJECT_EXPOSURE, i)->name))
             return;
     }
+}
+
+bool store_point_observes(const struct store *store, const struct point *point)
+{
+    const uint32_t item = points_find(&store->points, &point->instance);
+    return item != 0 && point_only_observes(store, item);
 }
 
 const struct exposure *store_point_observation(const struct store *store, const struct point *point)

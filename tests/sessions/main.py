@@ -19,6 +19,7 @@ import grpc
 from tests.sessions import generators
 from tests.sessions.episode import EXPOSURE_OF_RESTART, Episode
 from tests.sessions.model import RESTART_PAUSE_S, Barriers, Disturbance, find_overlap
+from tests.sessions.modes import play_modes
 from tests.sessions.points import Program, create_private_points, start_points
 from tests.sessions.traffic import Application
 from tests.support import sandbox
@@ -230,7 +231,11 @@ class SharedServices:
             except Exception:
                 self.fail(traceback.format_exc())
 
-        work = [(self.revoke_unrelated_grants,), (self.check_exposures,)]
+        work = [
+            (self.revoke_unrelated_grants,),
+            (self.check_exposures,),
+            (play_modes, self.seed, self.cover, self.is_done),
+        ]
         for point in self.points:
             # Outages are rare enough that all enforcement points are healthy for most of the time.
             names = [*point.OPERATIONS * 4, *(["freeze", *point.OUTAGES] if self.options.faults else [])]

@@ -42,7 +42,9 @@ class Visit:
 
     def is_open(self):
         """Asks the proxy's socket, which the agent resets. No side sends data, so only an error makes it readable."""
-        return not select.select([self.server], [], [], 0)[0]
+        poller = select.poll()
+        poller.register(self.server, select.POLLIN)
+        return not poller.poll(0)
 
     def close(self):
         self.client.close()

@@ -7,6 +7,7 @@ unit_programs += {
     'enforcement/test_exposure_selectors.c',
     'enforcement/test_exposure_windows.c',
     'enforcement/test_exposures.c',
+    'enforcement/test_observations.c',
     'enforcement/test_level_five.c',
     'enforcement/test_many_points.c',
     'enforcement/test_named_barriers.c',

@@ -229,7 +229,17 @@ static void report_exposures(struct random_commands *world, struct command *comm
     report.truncated = random_chance(world, 10);
     report.presenters = slice_str(report.version % 3 == 0 ? "user:dev1 spiffe://a/ingress" : "");
     report.presenters_truncated = report.version % 7 == 0;
-    *command = fixture_report(some_instance(world), report, sessions, n);
+    const uint32_t instance = some_instance(world);
+    struct point point;
+    if (store_level(world->store) >= LEVEL_SEVENTH && random_chance(world, 30) &&
+        store_point_get(world->store, fixture_random_id(instance), &point)) {
+        report.observation = fixture_random_id(1 + random_pick(world, 2));
+        report.observed = random_chance(world, 60) ? point.scope : (struct slice){0};
+        report.observes = report.observed.len > 0 && random_chance(world, 50);
+        report.observed_subjects = random_person(world);
+        report.lists_observed_subjects = random_chance(world, 70);
+    }
+    *command = fixture_report(instance, report, sessions, n);
 }
 
 static void attest_exposure(struct random_commands *world, struct command *command)

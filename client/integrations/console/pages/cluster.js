@@ -22,6 +22,7 @@ const POINTS = [
   'EVENT_POINT_ENDED',
   'EVENT_SESSION_STARTED',
   'EVENT_SESSION_ENDED',
+  'EVENT_EXPOSURE_OPENED',
   'EVENT_EXPOSURE_RESOLVED',
 ];
 
@@ -291,7 +292,9 @@ function Point({ point, isStale }) {
     <li>
       <span class="row-main"><${Dot} isHealthy=${isHealthy} /><b>${shown(point.id)}</b></span>
       <${Badge} tone=${isHealthy ? 'plain' : 'open'}>${isStale ? 'unknown' : describeState(point)}<//>
+      ${point.observed && html`<${Badge} tone="open">${point.observes ? 'observes' : 'proxy observes'}<//>`}
       <span class="soft">${facts.filter(Boolean).join(', ')}</span>
+      ${point.observed && html`<p class="small">No grant is needed for ${shown(point.observed)}.</p>`}
       ${point.state === 'connected' && point.problem && html`<p class="small">${shown(point.problem)}</p>`}
     </li>`;
 }

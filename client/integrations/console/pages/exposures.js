@@ -40,6 +40,7 @@ const KINDS = {
   EXPOSURE_RESTORE: 'Cluster restored',
   EXPOSURE_MERGED: 'Merged at a limit',
   EXPOSURE_CHECK_ONLY: 'Check-only point',
+  EXPOSURE_OBSERVED: 'Only observed',
 };
 
 const RESOLUTIONS = {
@@ -100,9 +101,9 @@ export function ExposureList({ exposures }) {
 
 const nameOf = exposure => shown(exposure.point ?? exposure.principal);
 
-function subjectsOf({ session, grants = [], widened, after_revision }) {
+function subjectsOf({ kind, session, grants = [], widened, after_revision }) {
   if (session?.subject) return person(session.subject);
-  if (after_revision) return 'the users who had a grant for these resources';
+  if (after_revision && kind !== 'EXPOSURE_OBSERVED') return 'the users who had a grant for these resources';
   if (widened) return 'any user of these resources';
   const subjects = [...new Set(grants.map(grant => grant.subject))],
     omitted = subjects.length - SUBJECTS_SHOWN;
@@ -112,6 +113,7 @@ function subjectsOf({ session, grants = [], widened, after_revision }) {
 function evidenceFor({ kind, session, revision }) {
   if (session?.abandoned || kind === 'EXPOSURE_RESTORE' || kind === 'EXPOSURE_MERGED')
     return 'No enforcement point can resolve this exposure.';
+  if (kind === 'EXPOSURE_OBSERVED') return 'Start the agent again, and let it and its proxy enforce.';
   const isRegistered = !revision || kind === 'EXPOSURE_UNCONFIRMED';
   return isRegistered
     ? 'The enforcement point resolves this exposure when it has verified the termination.'
@@ -120,7 +122,8 @@ function evidenceFor({ kind, session, revision }) {
 
 function Exposure({ exposure }) {
   const { id, kind, session, grants = [] } = exposure,
-    me = useValue(info);
+    me = useValue(info),
+    isObserving = kind === 'EXPOSURE_OBSERVED' && exposure.point && !exposure.revision;
   const facts = [
     ['Since', moment(exposure.since_ms)],
     ['Resources', shown(session?.resource ?? exposure.scope)],
@@ -149,8 +152,10 @@ function Exposure({ exposure }) {
       </div>
       <p class="why">${shown(exposure.reason)}</p>
       <${Facts} of=${facts} />
+      ${isObserving && html`<p class="remedy">This exposure is resolved when the proxy and the agent enforce.</p>`}
       ${
         kind !== 'EXPOSURE_CHECK_ONLY' &&
+        !isObserving &&
         html`
         <p class="remedy">${evidenceFor(exposure)} After checking at the resource that the access has ended, an operator can attest it:</p>
         <${Command} text=${`lapse exposures resolve ${shellWord(String(id))} --reason TEXT`} />

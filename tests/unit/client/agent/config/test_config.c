@@ -195,7 +195,7 @@ Test(agent_config, errors_are_reported_with_file_and_line)
     assert_refused(HEAD "[point]\nlease-ms = 10\n",
                    ":13: point.lease-ms: \"10\" is not accepted; accepted: a number from 1000 to 60000");
     assert_refused(HEAD "[point]\nleas-ms = 10\n", ":13: point.leas-ms: unknown setting; did you mean lease-ms");
-    assert_refused(HEAD "[point]\nttl = 10\n", ":13: point.ttl: unknown setting; accepted: id, scope, lease-ms");
+    assert_refused(HEAD "[point]\nttl = 10\n", ":13: point.ttl: unknown setting; accepted: id, scope, mode, lease-ms");
     assert_refused(HEAD "[pint]\nlease = 10\n", ":13: there is no section [pint]");
     assert_refused(HEAD "[point]\nid = x\n", ":13: point.id: is set twice, first in line 7");
     assert_refused(HEAD "[point]\nscope = a//b\n", ":13: point.scope:");

@@ -1017,3 +1017,32 @@ Test(guard_exposures, closing_does_not_wait_if_there_is_nothing_to_report)
     expect_lt(close_guard(&f), LIMIT_USE_CLOSE_MS);
     end(&f);
 }
+
+Test(guard_exposures, E11_no_receipt_overtakes_the_report_of_an_observation)
+{
+    for (uint32_t level = LEVEL_SIXTH; level <= LEVEL_SEVENTH; level++) {
+        struct fixture f;
+        begin_point(&f, 60000);
+        SET(f.edge, level, level);
+        end_instance(&f);
+        const uint32_t n_reports = wait_until_synchronized(&f).n_reports;
+        SET(f.edge, holds_reports, true);
+        guard_set_observation(f.guard, &(struct exposure_report){.observation = {{1}}, .observed = slice_str("db/x")});
+        const uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+        wait_revision(&f, revision);
+        WAIT_FOR(f.edge, f.edge->messages.n_reports > n_reports);
+        /* An acknowledgement of the revision would precede the report of this session. */
+        wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE}));
+        (void)start_session(&f);
+        WAIT_FOR(f.edge, f.edge->messages.n_began == 1);
+        pthread_mutex_lock(&f.edge->lock);
+        const struct fake_messages messages = f.edge->messages;
+        pthread_mutex_unlock(&f.edge->lock);
+        expect_lt(messages.received, revision);
+        expect_eq(messages.report.n_sessions, level == LEVEL_SIXTH, "only level 6 needs an unverified session");
+        SET(f.edge, holds_reports, false);
+        fake_edge_result(f.edge, EXPOSURE_REPORT_ID, LAPSE_OK, false);
+        wait_confirmed(&f, revision);
+        end(&f);
+    }
+}
