@@ -76,7 +76,7 @@ class ModeRun:
             kind, name, is_affected = "subject", f"user:{user}", lambda each: each.user == user
         else:
             kind, name = "resource", f"web/{self.site.name}/{RESOURCES[path]}"
-            is_affected = lambda each: each.path == path  # noqa: E731
+            is_affected = lambda each: each.path == path
         code = self.end_access(("lock", kind, name, "--yes"), is_affected)
         if code == 0 and kind == "resource":
             assert not self.visit(f"other{next(self.names)}", path), "G5: a request is served after a successful lock"
