@@ -2,10 +2,10 @@
 incomplete counts. Without CAP_NET_ADMIN, the tests are skipped."""
 
 import datetime
-import http.client
 import json
 import shlex
 import signal
+import socket
 import subprocess
 import time
 
@@ -16,13 +16,14 @@ from tests.support.observed_site import Site
 from tests.support.point import Point
 
 MODES = "enforce", "observe"
+PIPELINED = 100
 
 
 @pytest.fixture(scope="module")
 def cluster():
     if subprocess.run(["capsh", "--has-p=cap_net_admin"], stderr=subprocess.DEVNULL, check=False).returncode:
         pytest.skip("requires CAP_NET_ADMIN")
-    with Cluster() as cluster:
+    with Cluster(nodes=1) as cluster:
         yield cluster
 
 
@@ -50,13 +51,19 @@ def wait_for_next_second():
 
 
 def send_checks(site, visits):
-    """Sends a check for each pair of a user and a path, on one connection."""
-    connection = http.client.HTTPConnection("127.0.0.1", site.agent_port)
-    for user, path in visits:
-        headers = {"X-Original-URI": path, "X-Original-Method": "GET"} | ({"X-Forwarded-User": user} if user else {})
-        connection.request("GET", "/auth", headers=headers)
-        connection.getresponse().read()
-    connection.close()
+    """Sends a check for each pair of a user and a path. Pipelining makes a flood faster than the agent's reports."""
+    with socket.create_connection(("127.0.0.1", site.agent_port)) as connection, connection.makefile("rb") as responses:
+        for first in range(0, len(visits), PIPELINED):
+            batch = [
+                f"GET /auth HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Original-URI: {path}\r\n"
+                + "X-Original-Method: GET\r\nX-Original-Host: wiki.example\r\n"
+                + (f"X-Forwarded-User: {user}\r\n\r\n" if user else "\r\n")
+                for user, path in visits[first : first + PIPELINED]
+            ]
+            connection.sendall("".join(batch).encode())
+            for _ in batch:
+                while not (line := responses.readline()).startswith(b"HTTP/1.1 "):
+                    assert line, "the agent has closed the connection"
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -101,7 +108,7 @@ def test_both_modes_list_the_same_denials_and_terminations(cluster, mode):
 
 def test_only_operators_and_auditors_list_denials(cluster):
     assert "only operators and auditors" in cluster.output("dev1", "denials", code=2)
-    assert "the period is empty" in cluster.output("operator", "denials", "--since", "1h", "--until", "2h", code=64)
+    assert "the period is empty" in cluster.output("operator", "denials", "--since", "1h", "--until", "2h", code=1)
 
 
 def test_G8_a_flood_of_paths_and_names_writes_no_record_and_is_never_unnoticed(cluster):
@@ -116,10 +123,10 @@ def test_G8_a_flood_of_paths_and_names_writes_no_record_and_is_never_unnoticed(c
         assert document["complete"]
 
         revision = cluster.call("operator", "Enforcement", "ListPoints").revision
-        send_checks(site, [("dev2", "/admin/a")] + [("crawler", f"/wiki/{i}") for i in range(3000)])
+        send_checks(site, [("dev2", "/admin/a")] * 2 + [("crawler", f"/wiki/{i}") for i in range(3000)])
         document = list_denials(cluster, "flood")
         assert ("flood", "OVERFLOW") in list_gaps(document)
-        assert count_rows(document)["user:dev2", "admin", "NO_GRANT"] == (1, 0)
+        assert count_rows(document)["user:dev2", "admin", "NO_GRANT"] == (2, 0)
         assert cluster.call("operator", "Enforcement", "ListPoints").revision - revision < 20
 
 

@@ -1,4 +1,5 @@
 /* Tests for which times the denials of an enforcement point are known to be complete. */
+#include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/denial_gaps.h"
 #include "tests/unit/unit.h"
