@@ -41,7 +41,7 @@ LIST(scim_clients, lapse_list_scim_clients, scim_client, name, CLI_ID_STRING);
 LIST(sessions, lapse_list_sessions, session, id, CLI_ID_BYTES);
 LIST(tasks, lapse_list_tasks, task, id, CLI_ID_STRING);
 
-/* Visits the items of a page. A page has one array (the items), one string (the next page's token) and usually the
+/* Visits the items of a page. A page has one array of items, one string (the next page's token) and usually the
  * cluster time. */
 static lapse_result visit_page(struct cli *cli, const struct cli_list *list, const char *page, cli_list_visit visit,
                                void *arg, struct lapse_error *error)
@@ -52,7 +52,7 @@ static lapse_result visit_page(struct cli *cli, const struct cli_list *list, con
     for (size_t i = 0; i < list->page->n_fields; i++) {
         const struct codec_field *field = &list->page->fields[i];
         const char *member = page + field->offset;
-        if (field->kind == CODEC_MESSAGES) {
+        if (field->kind == CODEC_MESSAGES && field->message == list->item) {
             item = *(const char *const *)member;
             n = *(const size_t *)(page + field->count_offset);
         } else if (field->kind == CODEC_INT64) {

@@ -238,6 +238,7 @@ union core_op_state {
         struct slice point; /* Selects the sessions of this point. Empty selects all. */
         uint32_t page_size;
         struct session_cursor cursor;
+        bool with_omissions;
     } sessions;
     struct core_barrier_query {
         struct grant_id grant; /* A revoked grant or a task. If it is zero, `id` selects the barrier. */

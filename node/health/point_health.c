@@ -17,9 +17,10 @@ static bool observe_point(void *arg, const struct point *point, struct point_con
     struct node_health *health = arg;
     const struct lease_node *node = leases_node(health->sources.leases);
     struct core_point *stream = node == NULL ? NULL : lease_node_find_owner(node, point->instance);
-    if (stream == NULL ||
-        !core_point_read_contact(stream, &contact->time_ms, contact->problem, &contact->reaches_only_one_node))
+    if (stream == NULL || !core_point_read_contact(stream, &contact->time_ms, contact->problem,
+                                                   &contact->reaches_only_one_node, &contact->unlisted_sessions))
         return false;
+    contact->has_unlisted_sessions = true;
     const struct validity certificate = core_point_certificate(stream);
     contact->node_id = health->context->config.node_id;
     const bool is_due = expiry_is_near(certificate, tls_time_ms() / 1000);

@@ -20,7 +20,8 @@ enum {
     ENTRY_PROBLEM = 4,
     ENTRY_BLOCKS_RETENTION = 5,
     ENTRY_EXPIRING_CA = 6,
-    ENTRY_REACHES_ONLY_ONE_NODE = 7
+    ENTRY_REACHES_ONLY_ONE_NODE = 7,
+    ENTRY_UNLISTED_SESSIONS = 8 /* The number plus one, because a field with the value 0 is omitted. */
 };
 
 struct point_record {
@@ -31,8 +32,10 @@ struct point_record {
     int64_t added_ms;            /* Reports about the point were ignored before this time. */
     int64_t confirmed_ms;        /* The last contact at which the point did not block retention, or `added_ms`. */
     int64_t one_node_ms;         /* The first of the latest contacts at which it reached only one node, or 0. */
-    bool is_silent;              /* The last pass found the point silent. */
-    bool is_scanned;             /* The current pass has found the point in the store. */
+    uint32_t unlisted_sessions;  /* This and the next member are those of struct point_contact. */
+    bool has_unlisted_sessions;
+    bool is_silent;  /* The last pass found the point silent. */
+    bool is_scanned; /* The current pass has found the point in the store. */
 };
 
 const char *point_state_name(enum contact_state state)
@@ -117,6 +120,8 @@ static void store_contact(struct point_record *record, const struct point_contac
     record->node_id = contact->node_id;
     record->contact_ms = contact->time_ms;
     record->certificate_expires_s = contact->certificate_expires_s;
+    record->has_unlisted_sessions = contact->has_unlisted_sessions;
+    record->unlisted_sessions = contact->unlisted_sessions;
     if (!contact->blocks_retention)
         record->confirmed_ms = contact->time_ms;
     if (!contact->reaches_only_one_node || record->one_node_ms == 0)
@@ -129,7 +134,9 @@ static struct point_contact load_contact(const struct point_record *record)
 {
     struct point_contact contact = {.node_id = record->node_id,
                                     .time_ms = record->contact_ms,
-                                    .certificate_expires_s = record->certificate_expires_s};
+                                    .certificate_expires_s = record->certificate_expires_s,
+                                    .has_unlisted_sessions = record->has_unlisted_sessions,
+                                    .unlisted_sessions = record->unlisted_sessions};
     CHECK(slice_to_cstr(slice_str(record->expiring_ca), contact.expiring_ca, sizeof contact.expiring_ca));
     CHECK(slice_to_cstr(slice_str(record->problem), contact.problem, sizeof contact.problem));
     return contact;
@@ -232,6 +239,7 @@ static void put_entry(struct wire_writer *writer, uint64_t revision, const struc
     wire_put_uint(writer, ENTRY_BLOCKS_RETENTION, contact->blocks_retention);
     wire_put_bytes(writer, ENTRY_EXPIRING_CA, slice_str(contact->expiring_ca));
     wire_put_uint(writer, ENTRY_REACHES_ONLY_ONE_NODE, contact->reaches_only_one_node);
+    wire_put_uint(writer, ENTRY_UNLISTED_SESSIONS, contact->unlisted_sessions + 1ULL);
     wire_end(writer, mark);
 }
 
@@ -310,6 +318,7 @@ static void receive_entry(struct point_states *states, uint64_t from, struct sli
     struct wire_field field;
     struct point_contact contact = {.node_id = from, .time_ms = now_ms};
     struct point_record *record = NULL;
+    uint64_t unlisted = 0;
     bool is_valid = true;
     while (wire_next(&reader, &field)) {
         const bool is_number = field.type == WIRE_VARINT;
@@ -327,9 +336,13 @@ static void receive_entry(struct point_states *states, uint64_t from, struct sli
             is_valid &= slice_to_cstr(field.bytes, contact.expiring_ca, sizeof contact.expiring_ca);
         else if (field.number == ENTRY_REACHES_ONLY_ONE_NODE && is_number)
             contact.reaches_only_one_node = field.value != 0;
+        else if (field.number == ENTRY_UNLISTED_SESSIONS && is_number && field.value <= UINT32_MAX + 1ULL)
+            unlisted = field.value;
         else
-            is_valid &= field.number > ENTRY_REACHES_ONLY_ONE_NODE;
+            is_valid &= field.number > ENTRY_UNLISTED_SESSIONS;
     }
+    contact.has_unlisted_sessions = unlisted > 0;
+    contact.unlisted_sessions = unlisted > 0 ? (uint32_t)(unlisted - 1) : 0;
     if (is_valid && !reader.failed && record != NULL && is_current(record, &contact))
         store_contact(record, &contact);
 }

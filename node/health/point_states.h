@@ -31,7 +31,7 @@
 #define POINT_STATES_UNCONFIRMED_MS 180000
 /* Time for which a point may reach only one node, because it has not reconnected to a restarted one yet. */
 #define POINT_STATES_ONE_NODE_MS 5000
-/* Maximum size of a report. An entry has at most 42 bytes in addition to its strings. */
+/* Maximum size of a report. An entry has at most 48 bytes in addition to its strings. */
 #define POINT_STATES_REPORT_BYTES (POINT_STATES_SLICE * (LIMIT_POINT_PROBLEM + VALIDITY_CA_SIZE + 48u))
 
 enum contact_state { POINT_UNKNOWN, POINT_CONNECTED, POINT_SYNCHRONIZING, POINT_SILENT, POINT_STATES };
@@ -45,6 +45,8 @@ struct point_contact {
     char problem[LIMIT_POINT_PROBLEM + 1]; /* Why the point cannot serve; empty if it reports no problem. */
     bool blocks_retention;                 /* The point has not confirmed store_unsettled_revision. */
     bool reaches_only_one_node;
+    bool has_unlisted_sessions; /* The next member is known. A node of release 1.0.0-rc.4 does not report it. */
+    uint32_t unlisted_sessions; /* As in lapse.v1.Ping. */
 };
 
 struct point_status {

@@ -56,6 +56,6 @@ int64_t leases_time_us(const struct leases *leases);
 struct validity core_point_certificate(const struct core_point *point);
 /* Reads the result of the last core_point_record_contact. Returns false if the edge has not recorded a contact yet. */
 bool core_point_read_contact(struct core_point *point, int64_t *time_ms, char problem[LIMIT_POINT_PROBLEM + 1],
-                             bool *reaches_only_one_node);
+                             bool *reaches_only_one_node, uint32_t *unlisted_sessions);
 
 #endif

@@ -32,6 +32,7 @@ struct core_point {
     int64_t contact_ms; /* 0 before the first contact. */
     char problem[LIMIT_POINT_PROBLEM + 1];
     bool reaches_only_one_node;
+    uint32_t unlisted_sessions;
 
     /* Owned by the edge. */
     struct mailbox *reply_to;
@@ -71,11 +72,12 @@ struct validity core_point_certificate(const struct core_point *point)
 }
 
 bool core_point_read_contact(struct core_point *point, int64_t *time_ms, char problem[LIMIT_POINT_PROBLEM + 1],
-                             bool *reaches_only_one_node)
+                             bool *reaches_only_one_node, uint32_t *unlisted_sessions)
 {
     CHECK(pthread_mutex_lock(&point->contact_lock) == 0);
     *time_ms = point->contact_ms;
     *reaches_only_one_node = point->reaches_only_one_node;
+    *unlisted_sessions = point->unlisted_sessions;
     CHECK(slice_to_cstr(slice_str(point->problem), problem, LIMIT_POINT_PROBLEM + 1));
     CHECK(pthread_mutex_unlock(&point->contact_lock) == 0);
     return *time_ms != 0;
@@ -289,11 +291,12 @@ struct lease_renewal core_point_renew(struct core_point *point)
 }
 
 void core_point_record_contact(struct core_point *point, int64_t now_ms, const char *problem,
-                               bool reaches_only_one_node)
+                               bool reaches_only_one_node, uint32_t unlisted_sessions)
 {
     CHECK(pthread_mutex_lock(&point->contact_lock) == 0);
     point->contact_ms = now_ms;
     point->reaches_only_one_node = reaches_only_one_node;
+    point->unlisted_sessions = unlisted_sessions;
     CHECK(slice_to_cstr(slice_str(problem), point->problem, sizeof point->problem));
     CHECK(pthread_mutex_unlock(&point->contact_lock) == 0);
 }

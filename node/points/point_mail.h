@@ -46,7 +46,7 @@ struct lease_renewal core_point_renew(struct core_point *point);
 /* Records the boot time of the point's latest ping, and the ping's fields of the same names, for display
  * (point_states.h). `problem` has at most LIMIT_POINT_PROBLEM bytes, and is copied. The core is not woken. */
 void core_point_record_contact(struct core_point *point, int64_t now_ms, const char *problem,
-                               bool reaches_only_one_node);
+                               bool reaches_only_one_node, uint32_t unlisted_sessions);
 
 enum core_point_notice_type { POINT_PING, POINT_ACK, POINT_DEREGISTER, POINT_CONFIRM };
 struct core_point_notice {

@@ -41,6 +41,7 @@ struct point {
     struct slice presenters;
     bool lists_presenters;
     struct random_id boot_id;
+    uint32_t supervised_units; /* As in lapse.v1.Registration. It appears in no event. */
     /* These two members are as in lapse.v1.Point. The store never sets them. */
     bool observes;
     struct slice observed;

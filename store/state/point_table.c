@@ -343,6 +343,7 @@ void point_read(const struct point_item *item, uint8_t *const *chunks, struct po
         .presenters = string_at(chunks, item->presenters),
         .lists_presenters = item->lists_presenters,
         .boot_id = item->boot_id,
+        .supervised_units = item->supervised_units,
         .fenced = item->state == POINT_FENCED,
         .synchronizing = item->synchronizing,
         .activation_revision = u48_get(item->activation_revision),

@@ -567,6 +567,12 @@ class Cluster:
         done = self.lapse(user, *args, *(["--endpoints", node.endpoint] if node else []), code=code)
         return done.stdout if code == 0 else done.stderr
 
+    def session_ids(self, user, *flags):
+        """Returns the IDs of the listed sessions, also if other tests have left a point that the list omits."""
+        done = self.lapse(user, "sessions", *flags, "--output", "id", code=None)
+        assert done.returncode in (0, 9), done.stderr
+        return done.stdout.split()
+
     def audit_keys(self):
         """Returns the output of `lapse audit keys`, which has a key for each node."""
         return self.output("auditor", "audit", "keys")

@@ -398,6 +398,7 @@ lapse_result agent_config_load(const char *file, struct agent_config *config, st
     if (lapse_is_ok(result))
         result = check_grpc_settings(file, loaded, error);
     agent_proxy_apply_profile(&loaded->proxy);
+    loaded->connections.record_after_ms = loaded->record_after_ms;
     if (lapse_is_ok(result))
         result = point_config_finish(file, &loaded->point, error);
     if (lapse_is_ok(result))

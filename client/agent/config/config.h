@@ -32,9 +32,9 @@ struct agent_config {
     struct agent_callers local_callers;
     /* [http] */
     struct agent_proxy proxy;
-    char hosts[LOCAL_HTTP_HOSTS_SIZE]; /* Names accepted in the Host header in addition to loopback names. */
-    char console_url[AGENT_PATH_SIZE]; /* The console to which denial pages link, or "". */
-    uint32_t record_after_ms; /* How long a program's session may last without being recorded; 0 records all. */
+    char hosts[LOCAL_HTTP_HOSTS_SIZE];     /* Names accepted in the Host header in addition to loopback names. */
+    char console_url[AGENT_PATH_SIZE];     /* The console to which denial pages link, or "". */
+    uint32_t record_after_ms;              /* How long a session may last without being recorded; 0 records all. */
     struct connections_config connections; /* [connections] */
     struct agent_maps maps;
 };

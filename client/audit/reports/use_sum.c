@@ -55,8 +55,8 @@ void use_sum_layout(struct layout *layout, const json_t *sum, const char *none)
 const char *use_sum_describe_counted(int64_t n, char out[USE_SUM_TEXT_SIZE])
 {
     snprintf(out, USE_SUM_TEXT_SIZE,
-             "%" PRId64 " use%s only counted, because checks, a reverse proxy's connections and short sessions (under "
-             "5 s by default) have no record of their own",
+             "%" PRId64 " use%s only counted, because checks, the requests on a reverse proxy's connections and "
+             "short sessions (under 5 s by default) have no record of their own",
              n, n == 1 ? " was" : "s were");
     return out;
 }

@@ -136,7 +136,7 @@ class Programs(ProgramsCase):
         grant, client = self.open_connection()
         (session,) = eventually(
             "exactly one session is listed",
-            lambda: len(ids := self.cluster.output("operator", "sessions", "--output", "id").split()) == 1 and ids,
+            lambda: len(ids := self.cluster.session_ids("operator")) == 1 and ids,
         )
         self.assertIn("tcp_proxy: 127.0.0.1", self.cluster.output("operator", "sessions"))
         self.cluster.lapse("operator", "sessions", "terminate", session, "--reason", "a restart at noon")

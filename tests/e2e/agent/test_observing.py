@@ -75,6 +75,20 @@ def test_an_observing_agent_permits_everything_and_closes_nothing(cluster):
         assert all(each.is_open() for each in [earlier, *visits, *denied.values()])
 
 
+def test_a_list_of_sessions_names_an_observing_agent_and_has_none_of_its_connections(cluster):
+    with open_site(cluster, "unlisted", "observe") as site:
+        site.start()
+        site.grant("dev1")
+        visit = site.visit("dev1")
+        site.agent.send(signal.SIGUSR2)  # An enforcing agent would now list the connection.
+        eventually("the agent has restarted", lambda: "pause_ms=" in site.agent.log())
+        for flags in (), ("--point", "unlisted"), ("--resource", "web/unlisted/wiki/home"):
+            done = cluster.lapse("operator", "sessions", *flags, "--output", "id", code=9)
+            assert not done.stdout and "unlisted (observing)" in done.stderr
+        cluster.lapse("operator", "sessions", "terminate", "--point", "unlisted", code=9)
+        assert visit.is_open()
+
+
 def test_an_observing_agent_permits_and_becomes_ready_without_a_cluster(cluster):
     with Site(cluster, "alone", "observe", endpoints=f"127.0.0.1:{free_ports(1)[0]}") as site:
         site.agent.start()

@@ -43,13 +43,11 @@ class Sessions(unittest.TestCase):
     def begin(self, probe, grant, description="psql"):
         """Starts a session and waits until it is listed. Returns its ID in `lapse sessions` and its number at the
         probe."""
-        before = set(self.lapse("operator", "sessions", "--output", "id").split())
+        before = set(self.cluster.session_ids("operator"))
         eventually("the guard has the grant", lambda: probe.check(grant)["permit"])
         number = probe.session(grant, description)
         self.assertGreater(number, 0)
-        new = eventually(
-            "the session is listed", lambda: set(self.lapse("operator", "sessions", "--output", "id").split()) - before
-        )
+        new = eventually("the session is listed", lambda: set(self.cluster.session_ids("operator")) - before)
         return new.pop(), number
 
     def leave(self, probe, number):

@@ -124,7 +124,7 @@ def use(cluster):
     """Performs each operation that the dashboard counts."""
     grant = cluster.request_active(resource=RESOURCE)
     session = subprocess.Popen([sys.executable, "-c", SESSION, cluster.dir / "local.sock", RESOURCE])
-    eventually("the session is known", lambda: cluster.lapse("operator", "sessions", "--output", "id").stdout)
+    eventually("the session is known", lambda: cluster.session_ids("operator"))
     cluster.output("oncall", "revoke", grant.id)
     assert session.wait() < 0, "the session's program was not ended"
     cluster.output("operator", "cluster", "backup", cluster.dir / "lapse.backup")

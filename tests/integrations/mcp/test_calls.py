@@ -490,7 +490,7 @@ class Url(unittest.TestCase):
         grant, _ = self.begin("before")
         (session,) = eventually(
             "the call is listed",
-            lambda: cluster.lapse("dev1", "sessions", "--point", "mcp-url", "--output", "id").stdout.split(),
+            lambda: cluster.session_ids("dev1", "--point", "mcp-url"),
         )
         self.assertIn(
             ASKED, cluster.lapse("dev1", "sessions", "terminate", session, "--reason", "enough", code=7).stderr

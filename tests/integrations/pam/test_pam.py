@@ -688,11 +688,11 @@ Defaults:sys pam_service=lapse-test-account
     def test_one_session_is_terminated_and_another_under_the_same_grant_continues(self):
         self.grant(USER, "host/web1", "sudo")
         stays = self.sudo_session("stays")
-        others = self.cluster.lapse("operator", "sessions", "--output", "id").stdout.split()
+        others = self.cluster.session_ids("operator")
         ends = self.sudo_session("ends")
 
         def new():
-            return set(self.cluster.lapse("operator", "sessions", "--output", "id").stdout.split()) - set(others)
+            return set(self.cluster.session_ids("operator")) - set(others)
 
         self.cluster.lapse(
             "operator",

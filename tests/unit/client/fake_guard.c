@@ -11,6 +11,7 @@
 #include "client/lib/guard/deferred_sessions.h"
 #include "client/lib/guard/guard_handover.h"
 #include "client/lib/guard/guard_thread.h"
+#include "client/lib/guard/shared_records.h"
 #include "client/lib/guard/wide_sessions.h"
 
 struct lapse_guard *fake_guard_next;
@@ -240,6 +241,11 @@ void guard_session_retain_grant(struct lapse_guard_session *session)
 void guard_session_record(struct lapse_guard_session *session)
 {
     session->delay_ms = 0;
+}
+
+void guard_session_list(struct lapse_guard_session *session)
+{
+    (void)session;
 }
 
 void *lapse_guard_session_data(const struct lapse_guard_session *session)

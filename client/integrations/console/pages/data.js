@@ -98,10 +98,12 @@ export function useGrants(filter, wanted) {
  * that needs only the first entries sets `most`. `next_page_token` then remains set if there may be more entries.
  */
 async function readList(method, message, list, most, options) {
-  const entries = [];
+  const entries = [],
+    omissions = []; // Only ListSessions has this second list.
   for await (const page of pages(method, message, options)) {
     entries.push(...(page[list] ?? []));
-    if (!page.next_page_token || entries.length >= most) return { ...page, [list]: entries };
+    omissions.push(...(page.omissions ?? []));
+    if (!page.next_page_token || entries.length >= most) return { ...page, omissions, [list]: entries };
   }
 }
 

@@ -12,14 +12,23 @@ const TYPED_MS = 250,
   MOST = 1000; // A preview stops counting at this number of grants or connections.
 
 /** Lists the connections that will be terminated. `point` is set for a lock on an enforcement point, which may be configured to keep them. */
-export function Sessions({ sessions, point, more }) {
+export function Sessions({ sessions, omissions = [], point, more }) {
+  if (sessions.length === 0 && omissions.length > 0) return html`<${Omissions} omissions=${omissions} />`;
   if (sessions.length === 0) return html`<p class="soft">No open connection will be terminated.</p>`;
   return html`
     <div class="ends">
       <h2>${count(sessions.length, 'open connection')}${more && ' and more'} ${point ? 'at this enforcement point' : 'will be terminated'}</h2>
       ${point && html`<p class="soft">The point terminates its connections when its lease expires, unless it is configured to keep them.</p>`}
       <${SessionList} sessions=${sessions} />
+      ${omissions.length > 0 && html`<${Omissions} omissions=${omissions} />`}
     </div>`;
+}
+
+/** Names the enforcement points whose sessions are missing from a list. `omissions` are those of ListSessions. */
+function Omissions({ omissions }) {
+  const names = new Set(omissions.map(each => `${plain(each.point ?? 'another point')} (${plain(each.cause)})`));
+  const named = [...names].slice(0, SHOWN).concat(names.size > SHOWN ? [`${names.size - SHOWN} more`] : []);
+  return html`<p class="soft">Connections that are not listed may be open at ${list(named)}.</p>`;
 }
 
 export const SessionList = ({ sessions }) => html`
@@ -76,7 +85,7 @@ export function Preview({ target, filter, point, children }) {
   );
   const { response: sessions } = useQuery(
     isKnown && 'Enforcement/ListSessions',
-    { filter, point },
+    { filter, point, with_omissions: true },
     { list: 'sessions', most: MOST },
   );
   if (found && !found.known) return html`<${Unknown} ...${target} />`;
@@ -85,7 +94,7 @@ export function Preview({ target, filter, point, children }) {
     <div class="preview" role="status">
       ${filter && html`<${AffectedGrants} ...${grants} />`}
       ${filter?.subject && html`<${AgentGrants} name=${filter.subject} />`}
-      <${Sessions} sessions=${sessions.sessions} point=${point} more=${sessions.next_page_token} />
+      <${Sessions} sessions=${sessions.sessions} omissions=${sessions.omissions} point=${point} more=${sessions.next_page_token} />
       ${children}
     </div>`;
 }

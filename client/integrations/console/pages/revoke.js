@@ -202,10 +202,17 @@ function OpenExposures({ grant }) {
 
 function Confirm({ grant, extendedBy }) {
   const sessions = useSessions(grant, extendedBy);
+  const { response: atResource } = useQuery(
+    'Enforcement/ListSessions',
+    { filter: { subject: grant.subject, resource: grant.resource }, with_omissions: true },
+    { list: 'sessions' },
+  );
+  // The first list already has the sessions of this grant, whatever their resource.
+  const omissions = atResource?.omissions.filter(each => each.cause !== 'pattern');
   const [reason, setReason] = useState('');
   const { run, busy, error } = useAction(() => endAccess('Grants/Revoke', { grant_id: grant.id, reason }));
   return html`
-    ${sessions && html`<${Sessions} sessions=${sessions} />`}
+    ${sessions && omissions && html`<${Sessions} sessions=${sessions} omissions=${omissions} />`}
     <form onSubmit=${run}>
       <${Field} label="Reason" required placeholder="Recorded in the audit log" value=${reason} onValue=${setReason} />
       <${Failure} error=${error} />

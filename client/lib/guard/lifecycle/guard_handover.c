@@ -183,6 +183,7 @@ struct handover_session guard_session_save(struct lapse_guard_session *session)
         .detail = slice_str(session->detail),
         .failure = slice_str(session->phase == SESSION_UNVERIFIED ? session_failure(session) : "")};
     memcpy(saved.id.bytes, session->id, sizeof session->id);
+    session_record_save(session, &saved);
     return saved;
 }
 

@@ -9,6 +9,7 @@
 #include "client/lib/guard/ending_times.h"
 #include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/sessions/guard_shared.h"
+#include "client/lib/guard/shared_records.h"
 #include "client/lib/guard/view/guard_refusals.h"
 #include "client/lib/guard/wide_sessions.h"
 #include "proto/grant/identifiers.h"
@@ -420,6 +421,21 @@ void guard_session_record(struct lapse_guard_session *session)
     guard_wake(guard);
 }
 
+void guard_session_list(struct lapse_guard_session *session)
+{
+    struct lapse_guard *guard = session->guard;
+    if (guard_is_forked(guard))
+        return;
+    guard_mutex_lock(guard);
+    const struct guard_sessions *sessions = &guard->shared->sessions;
+    const uint32_t n_reports = sessions->n_reports, n_unlisted = sessions->n_unlisted;
+    session_record_join(&guard->shared->sessions, session);
+    const bool must_wake = sessions->n_reports != n_reports || (sessions->n_unlisted == 0) != (n_unlisted == 0);
+    guard_mutex_unlock(guard);
+    if (must_wake)
+        guard_wake(guard);
+}
+
 void guard_session_finish_record(struct lapse_guard_session *session, const struct lapse_guard_session_result *result)
 {
     struct lapse_guard *guard = session->guard;
@@ -532,7 +548,8 @@ void lapse_guard_session_close(struct lapse_guard_session *session, const struct
         histogram_add(&guard_termination_times, now.us - session->ending_us);
     if (session->record_us <= now.us) /* The guard's thread may be late. */
         session_report_deferred(&guard->shared->sessions, session);
-    bool must_wake = !session->unrecorded || session->phase != SESSION_OPEN || end != NULL || session->retainer != NULL;
+    bool must_wake = !session->unrecorded || session->phase != SESSION_OPEN || end != NULL ||
+                     session->retainer != NULL || session->record != NULL || session->is_unlisted;
     if (companion != NULL) {
         session->barrier = companion->barrier = session->barrier != 0 ? session->barrier : companion->barrier;
         remove_session(companion, end, &now);

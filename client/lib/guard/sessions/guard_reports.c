@@ -204,6 +204,7 @@ void session_reports_resend_starts(struct guard_sessions *sessions)
             if (session->last_report == NULL && session->phase != SESSION_ENDING)
                 session_report_begin(sessions, session);
     }
+    session_records_resend_starts(sessions);
 }
 
 void session_reports_free(struct guard_sessions *sessions)

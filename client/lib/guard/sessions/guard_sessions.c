@@ -445,6 +445,7 @@ void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_ses
         sessions->options.moved(sessions->options.arg, grant->id, time_ms);
     atomic_store(&session->until_ms, grant->deadline_ms);
     session_report_begin(sessions, session);
+    session_record_move(sessions, session, time_ms);
     queue_callback(sessions, session, SESSION_CALL_MOVE);
 }
 
@@ -541,6 +542,8 @@ void guard_sessions_end_by_id(struct guard_sessions *sessions, struct slice id, 
 {
     struct lapse_guard_session *session = session_index_find(&sessions->index, id);
     if (session != NULL)
+        end_session(sessions, session, end, session->group->grant, now);
+    for (session = session_record_seal(sessions, id); session != NULL; session = LIST_NEXT(session, in_record))
         end_session(sessions, session, end, session->group->grant, now);
 }
 
@@ -713,6 +716,7 @@ static void free_session(struct guard_sessions *sessions, struct lapse_guard_ses
     if (session->unverified != NULL)
         guard_exposures_remove(&sessions->exposures, session->unverified);
     cancel_callbacks(sessions, session);
+    session_record_leave(sessions, session, NULL, 0);
     session_report_unlink(session);
     session_share_release(sessions, session);
     session_links_drop(sessions, session);
@@ -769,6 +773,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
         session_report_deferred(sessions, session);
     }
     session_report_end(sessions, session, end, slice_str(has_failed ? session->failure : ""), time_ms);
+    session_record_leave(sessions, session, has_failed ? session->failure : NULL, time_ms);
     session_share_release(sessions, session);
     session->is_abandoned = has_failed && sessions->options.reports_exposures;
     if (session->is_abandoned && session->phase != SESSION_OPEN) {

@@ -18,6 +18,8 @@
  *
  * A *deferred* session is unrecorded until it outlives its delay or its termination starts (deferred_sessions.h).
  *
+ * Unrecorded sessions can share one *record*, which the cluster sees as one session (shared_records.h).
+ *
  * The work that a session causes is charged to its subject (guard_shares.c).
  *
  * The sessions of one grant form a group, and a heap orders the groups by their next deadline or warning. None of these
@@ -40,6 +42,7 @@
 #define SESSION_ID_SIZE 16
 
 struct handover_report;
+struct handover_session;
 
 enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_UNVERIFIED };
 
@@ -130,6 +133,9 @@ struct lapse_guard_session {
     struct session_share *share;         /* NULL unless the session is recorded or deferred. */
     int64_t record_us;                   /* When a deferred session becomes recorded; 0 for other sessions. */
     TAILQ_ENTRY(lapse_guard_session) in_deferred;
+    struct session_record *record; /* The shared record that represents the session, or NULL. */
+    LIST_ENTRY(lapse_guard_session) in_record;
+    bool is_unlisted; /* The session needs a shared record but has none, so it counts in `n_unlisted`. */
     /* The session's latest start or end report; NULL if all of its reports are committed. */
     struct session_report *last_report;
     unsigned calls; /* Pending callbacks (enum session_call); nonzero while in the list `calls`. */
@@ -160,6 +166,7 @@ STAILQ_HEAD(session_reports, session_report);
 struct session_share {
     UT_hash_handle hh;
     uint32_t n_sessions, n_reports;
+    uint32_t n_records; /* The part of `n_sessions` that consists of shared records. */
     /* The part of `n_reports` that counts against other subjects. The remaining reports exceed the share. */
     uint32_t n_slots;
     struct session_reports ready;              /* The reports that can be sent, oldest first. */
@@ -208,6 +215,8 @@ struct guard_sessions {
     /* When `deferred` is checked next, or INT64_MAX. Closing a session does not postpone the check, so that a series
      * of short sessions wakes the guard's thread only once per delay. */
     int64_t record_check_us;
+    struct session_record *records_by_id, *records_by_key; /* Hash tables of the shared records. */
+    uint32_t n_unlisted;
     struct session_share *shares;            /* A hash table by subject. */
     TAILQ_HEAD(, session_share) round_robin; /* The subjects that have reports to send, in round-robin order. */
     struct session_reports reports_in_flight;
@@ -263,7 +272,7 @@ void guard_sessions_end_matching(struct guard_sessions *sessions,
 void guard_sessions_end_locked(struct guard_sessions *sessions, const struct lapse_lock *lock,
                                bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
                                const struct session_end *end, const struct session_time *now);
-/* Starts the termination of the session with this ID, if there is one. */
+/* Starts the termination of the session with this ID, or of the sessions of the shared record with this ID. */
 void guard_sessions_end_by_id(struct guard_sessions *sessions, struct slice id, const struct session_end *end,
                               const struct session_time *now);
 void guard_sessions_end_all(struct guard_sessions *sessions, const struct session_end *end,
@@ -350,6 +359,24 @@ bool session_share_admit_move(struct guard_sessions *sessions, struct lapse_guar
                               int64_t now_us) LAPSE_MUST_USE;
 /* Records that a subject within its share was rejected for lack of `capacity`, which is a static string. */
 void session_share_note_overload(struct guard_sessions *sessions, const char *capacity, int64_t time_ms);
+
+/* --- Shared records (guard_records.c) ----------------------------------------------------------------------------- */
+
+/* Implements guard_session_list. */
+void session_record_join(struct guard_sessions *sessions, struct lapse_guard_session *session);
+/* Removes a session from its record or from `n_unlisted`, and reports the record's end after its last session.
+ * `failure` is NULL if the session's work has stopped. `time_ms` is the cluster time. */
+void session_record_leave(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *failure,
+                          int64_t time_ms);
+/* Updates the records after the session has entered the group of another grant. */
+void session_record_move(struct guard_sessions *sessions, struct lapse_guard_session *session, int64_t time_ms);
+/* Prepares the termination of the record with this ID: it gains the other sessions with its grant and description, and
+ * accepts no later ones. Returns its first session, from which `in_record` leads to the others, or NULL. */
+struct lapse_guard_session *session_record_seal(struct guard_sessions *sessions, struct slice id);
+/* Lets the first session of a record carry that record to the successor, as a recorded session. */
+void session_record_save(const struct lapse_guard_session *session, struct handover_session *saved);
+/* Reports the start of each record again, like session_reports_resend_starts. */
+void session_records_resend_starts(struct guard_sessions *sessions);
 
 /* --- Reports (guard_reports.c) ------------------------------------------------------------------------------------ */
 

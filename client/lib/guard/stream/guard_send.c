@@ -19,6 +19,8 @@
 #define TOKENS_LEFT_TO_ACKS 100
 #define TOKENS_LEFT_BY_REPORTS 200
 #define PING_GAP_US 60000 /* Minimum interval between pings. A node accepts 20 pings per second. */
+/* Minimum interval before a ping that only reports that sessions have become unlisted, or are listed again. */
+#define UNLISTED_PING_GAP_US 250000
 #define REPORT_RETRY_US 100000
 /* While the cluster refuses session reports, for example because its disks are full, the pause between attempts doubles
  * up to this maximum, and each attempt sends only REFUSED_REPORTS_IN_FLIGHT reports. Otherwise the retries would use up
@@ -200,6 +202,17 @@ static const char *describe_problem(struct lapse_guard *guard, int64_t now_us, c
     return buffer[0] == '\0' && is_stale ? "its lease has expired, so it denies all access" : buffer;
 }
 
+/* Returns Ping.unlisted_sessions. It includes the reports that the cluster currently refuses. */
+static uint32_t count_unlisted_sessions(struct lapse_guard *guard)
+{
+    guard_mutex_lock(guard);
+    const struct guard_sessions *sessions = &guard->shared->sessions;
+    const uint32_t n =
+        sessions->n_unlisted + (guard->loop->stream.sender.reports_pause_us != 0 ? sessions->n_reports : 0);
+    guard_mutex_unlock(guard);
+    return n;
+}
+
 /* Returns when to ping again while the node refuses renewals. */
 static int64_t compute_retry_time(const struct lapse_guard *guard, int64_t now_us)
 {
@@ -218,8 +231,10 @@ static void send_ping(struct lapse_guard *guard)
     const struct guard_ping ping = {.sequence = guard_state_ping(&guard->writer->state, sent_us),
                                     .confirmed = confirmed,
                                     .problem = describe_problem(guard, sent_us, problem),
-                                    .reaches_only_one_node = guard->reaches_only_one_node};
+                                    .reaches_only_one_node = guard->reaches_only_one_node,
+                                    .unlisted_sessions = count_unlisted_sessions(guard)};
     guard_send_request(guard, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
+    sender->has_unlisted = ping.unlisted_sessions > 0;
     sender->pinged_us = sent_us;
     sender->pending_pings++;
     /* Add a jitter of 10% in either direction, so that points do not ping simultaneously. */
@@ -247,7 +262,8 @@ uint64_t guard_send_early_ping(struct lapse_guard *guard, struct grpc_request *r
 {
     char problem[LIMIT_POINT_PROBLEM + 1];
     const struct guard_ping ping = {.sequence = guard_state_ping(&guard->writer->state, now_us),
-                                    .problem = describe_problem(guard, now_us, problem)};
+                                    .problem = describe_problem(guard, now_us, problem),
+                                    .unlisted_sessions = count_unlisted_sessions(guard)};
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_IN);
     encode_request(&bytes, lapse_v1_SubscribeRequest_ping_tag, &schema_guard_ping, &ping);
@@ -410,11 +426,13 @@ void guard_deregister(struct lapse_guard *guard, bool leaves_work)
 
 int64_t guard_send_due(struct lapse_guard *guard, int64_t now_us)
 {
-    const struct guard_sender *sender = &guard->loop->stream.sender;
+    struct guard_sender *sender = &guard->loop->stream.sender;
     if (!guard_stream_is_usable(&guard->loop->stream))
         return INT64_MAX;
     send_acks(guard, now_us);
     announce_close(guard);
+    if (sender->has_unlisted != (count_unlisted_sessions(guard) > 0)) /* The next renewal can be many seconds away. */
+        sender->ping_due_us = min_i64(sender->ping_due_us, sender->pinged_us + UNLISTED_PING_GAP_US);
     if (now_us >= next_ping_us(sender))
         send_ping(guard);
     int64_t due_us = next_ping_us(sender);

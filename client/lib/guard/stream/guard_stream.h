@@ -51,6 +51,7 @@ struct guard_sender {
     uint32_t pending_pings;   /* Number of pings that were sent since the node's latest message. */
     bool was_refused;         /* The latest pong did not renew the lease. */
     uint32_t retries;         /* Number of consecutive pings that followed a refusal. */
+    bool has_unlisted;        /* The latest ping counted unlisted sessions. */
     int64_t reports_retry_us; /* No session report is sent before this time. */
     int64_t reports_pause_us; /* The pause after the last refused session report; 0 once a report is accepted. */
     bool may_report_denials;  /* A pong has just renewed the lease. */

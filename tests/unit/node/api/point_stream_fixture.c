@@ -338,10 +338,10 @@ struct lease_renewal core_point_renew(struct core_point *point)
 }
 
 void core_point_record_contact(struct core_point *point, int64_t now_ms, const char *problem,
-                               bool reaches_only_one_node)
+                               bool reaches_only_one_node, uint32_t unlisted_sessions)
 {
     expect_eq((void *)point, (void *)&f);
-    (void)now_ms, (void)problem, (void)reaches_only_one_node;
+    (void)now_ms, (void)problem, (void)reaches_only_one_node, (void)unlisted_sessions;
 }
 
 void core_points_wake(struct leases *leases)
