@@ -36,6 +36,7 @@ struct denial_coverage *denial_coverage_new(uint32_t items_max)
 
 static void remove_item(struct denial_coverage *coverage, struct item *item)
 {
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): the analyzer misses that uthash updates the first item */
     HASH_DEL(coverage->items, item);
     free(item);
 }
@@ -68,6 +69,7 @@ bool denial_coverage_add(struct denial_coverage *coverage, const struct denial_p
         remove_item(coverage, coverage->items);
     }
     item->key.refusals_sent = progress->refusals_sent;
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): the analyzer misses that uthash updates the first item */
     HASH_ADD(hh, coverage->items, key, sizeof item->key, item);
     return is_significant;
 }
