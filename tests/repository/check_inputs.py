@@ -18,6 +18,7 @@ NOT_A_FILE_OF_USERS = re.compile(r'"/(proc|sys|dev)/|O_DIRECTORY')
 READERS_OF_STATE = """
 base/descriptors.c base/replace_file.c bench/harness/process.c bench/lapse/sidecar.c
 client/agent/connections/stop_proof.c client/agent/programs/program_files.c client/agent/sessions/local_processes.c
+client/agent/observe/observation.c
 client/agent/sessions/local_records.c client/audit/auditor/audit_statements.c client/cli/commands/cmd_archive.c
 client/cli/login/login.c client/integrations/common/server_record.c client/integrations/console/entry.c
 client/integrations/mcp/call_record.c client/integrations/mcp/server_records.c client/integrations/pam/orphans.c
