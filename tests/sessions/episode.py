@@ -16,7 +16,7 @@ import urllib.parse
 import grpc
 
 from tests.sessions import api_calls, generators
-from tests.sessions.model import NEVER, TASK_USES, Ending, Grant, Lock, Model, Request
+from tests.sessions.model import NEVER, TASK_USES, Ending, Grant, Lock, Model, Request, Termination
 from tests.sessions.traffic import Http1Connection, Http2Connection
 from tests.sessions.users import User
 from tests.support.harness import eventually, message, messages
@@ -50,6 +50,7 @@ ENDING_STEPS = {
     "lend_token": 2,
     "lock_second_resource": 2,
     "terminate": 2,
+    "terminate_connections": 3,
     "log_out": 2,
     "partition_across_deadline": 1.2,
     "partition_across_lock": 1.2,
@@ -678,10 +679,49 @@ class Episode:
             self.cover_streams("a lock on the name beside a token", [streams[borrower]])
             self.step_send(grant, self.connect(grant, points), name=borrower)
 
+    def list_sessions(self):
+        request, sessions = message("Enforcement", "ListSessions")(filter={"resource": f"{self.root}/*"}), []
+        while True:
+            page = self.site.call("operator", "ListSessions", request, "Enforcement")
+            sessions += page.sessions
+            if not page.next_page_token:
+                return sessions
+            request.page_token = page.next_page_token
+
+    def find_session(self, stream):
+        """Waits until a stream at a reverse proxy is listed exactly once, and returns that session. Returns None if
+        the stream is closed first, or if it may have moved to another grant."""
+        grant, found = self.find_grant(stream.grant_id), []
+
+        def is_settled():
+            listed = (each for each in self.list_sessions() if each.grant_id == grant.id)
+            found[:] = [each for each in listed if (each.point, each.description) == stream.session_key]
+            return len(found) == 1 or stream.interrupted < NEVER or self.model.find_expiry(grant)[0] < time.monotonic()
+
+        eventually(f"r{stream.number} is listed exactly once", is_settled, 0.1)
+        return found[0] if len(found) == 1 else None
+
+    def step_terminate_connections(self):
+        """Opens streams at a reverse proxy, and terminates the session of one. The others can have the same or another
+        address, resource and grant, and the last one is too young to be listed."""
+        grant, point = self.pick_grant(), self.random.choice([x for x in self.site.points if x.is_reverse_proxy])
+        streams = self.open_streams(grant, point, 3) + self.open_streams(self.pick_grant(), point, 1)
+        streams = [each for each in streams if each.grant_id]
+        # A connection with that many requests can exceed its subject's share.
+        if not streams or any(each.is_wide for each in self.connections):
+            return
+        if (session := self.find_session(streams[0])) is None:
+            return
+        self.open_streams(grant, point, 1)
+        ending = self.run("sessions terminate", session.id.hex(), codes=(NOT_FOUND, REJECTED))[0]
+        termination = Termination(ending=ending, grant=self.find_grant(session.grant_id), key=streams[0].session_key)
+        self.model.terminations.append(termination)
+        terminated = [each for each in self.model.requests if self.model.must_terminate(termination, each)]
+        self.cover_streams("the termination of their session", terminated)
+
     def step_terminate(self):
         """Terminates a listed session of a program."""
-        request = message("Enforcement", "ListSessions")(filter={"resource": f"{self.root}/*"})
-        for session in self.site.call("operator", "ListSessions", request, "Enforcement").sessions:
+        for session in self.list_sessions():
             for each in self.model.requests:
                 is_named = each.session and session.description.endswith(f": {each.session}")
                 # A new process of the program reuses the names.
@@ -870,6 +910,8 @@ class Episode:
         self.observe_exhaustions()
         self.failures += self.model.find_violations()
         self.summarize()
+        proxies = {each.name for each in self.site.points if each.is_reverse_proxy}
+        eventually("no closed connection is listed", lambda: not proxies & {x.point for x in self.list_sessions()}, 0.2)
         self.clean_up()
 
     def summarize(self):

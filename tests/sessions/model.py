@@ -79,6 +79,15 @@ class Lock:
 
 
 @record
+class Termination:
+    """The termination of the session that represents a client's connections to a reverse proxy."""
+
+    ending: Ending
+    grant: "Grant"
+    key: tuple  # As in Request.session_key.
+
+
+@record
 class Certificate:
     user: str
     spiffe_id: str
@@ -152,6 +161,11 @@ class Request:
     def point(self):
         return self.connection.point
 
+    @property
+    def session_key(self):
+        """A reverse proxy lists one session for each grant and each of these keys."""
+        return self.point.name, f"connections from {self.connection.source[0]} to {self.resource}"
+
 
 def find_overlap(disturbances, start, end, attribute):
     """Returns a disturbance with this attribute between the two times, or None."""
@@ -185,6 +199,7 @@ class Model:
 
     def __init__(self, barriers):
         self.barriers, self.grants, self.requests, self.locks = barriers, [], [], []
+        self.terminations = []
 
     # --- Matching -----------------------------------------------------------------------------------------------------
 
@@ -247,6 +262,27 @@ class Model:
             min([grant.deadline_by, *(each.done for each in drops)]),
         )
 
+    def must_terminate(self, termination, request):
+        """Returns whether the request has belonged to the terminated session throughout the command."""
+        ending, grant = termination.ending, termination.grant
+        return (
+            request.grant_id == grant.id
+            and request.admitted < ending.began
+            and ending.done < self.find_expiry(grant)[0] - RESTART_PAUSE_S
+            and request.session_key == termination.key
+            and not request.connection.is_wide
+        )
+
+    def may_terminate(self, termination, request, time):
+        """Returns whether the request may have belonged to the terminated session, possibly after a move."""
+        ending, grants = termination.ending, self.find_grants(request)
+        if not (ending.began < time and request.sent < self.barriers.settled(ending.returned, request.point)):
+            return False
+        may_have_moved = any(
+            self.find_expiry(each)[0] - RESTART_PAUSE_S < time for each in (termination.grant, *grants)
+        )
+        return request.session_key == termination.key and (termination.grant in grants or may_have_moved)
+
     # --- When access must have ended ----------------------------------------------------------------------------------
 
     def find_limit(self, request):
@@ -254,6 +290,8 @@ class Model:
         known = {}
         limits = [max(self.find_limit_under(grant, request, known) for grant in self.find_grants(request))]
         limits += [(each.done, each.name) for each in request.terminations]
+        endings = (each.ending for each in self.terminations if self.must_terminate(each, request))
+        limits += [(each.done, each.name) for each in endings]
         for lock in self.locks:
             # Limit 6 of G5: the cluster does not know who has presented a token at an unresponsive point.
             is_unknown = request.token_of and self.is_disturbed(
@@ -372,6 +410,8 @@ class Model:
         if any(each.began < time for each in request.terminations):
             return "sessions terminate"
         for each in request, *connection.requests:
+            if each.denied == NEVER and any(self.may_terminate(other, each, time) for other in self.terminations):
+                return "sessions terminate"
             for grant in self.find_grants(each) if each.sent < time and each.denied == NEVER else []:
                 if cause := self.find_cause_under(grant, each, time, set()):
                     return cause

@@ -179,13 +179,14 @@ class ReverseProxy(Point):
     is_reverse_proxy, settings = True, ""
     closing_disturbances = "stop", "kill", "lock"
     launcher, changes, more_settings = None, {}, MAP
+    record_after_ms = 300
 
     def create_server(self, application_port):
         launcher = self.launcher.variant(changes={self.launcher.file: self.changes})
         self.proxy = launcher(self.cluster, application_port, check_port=self.agent.port)
         self.port, self.h2_port = self.proxy.port, self.proxy.h2_port
         shipped = replace(self.proxy.agent_settings(), {f"listen = 127.0.0.1:{self.proxy.agent_port}\n": ""})
-        self.append_settings(f"{shipped}\n{self.more_settings}")
+        self.append_settings(f"record-after-ms = {self.record_after_ms}\n{shipped}\n{self.more_settings}")
         return self.proxy.proxy
 
     def is_serving(self):
@@ -235,7 +236,7 @@ class Nginx(ReverseProxy):
 
 
 class HAProxy(ReverseProxy):
-    launcher = reverse_proxies.HAProxy
+    launcher, record_after_ms = reverse_proxies.HAProxy, 0
     changes = {
         "unless { http_auth(people) } || METH_OPTIONS": "if FALSE",
         "http_auth_user": "req.hdr(x-user)",
