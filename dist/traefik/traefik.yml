@@ -17,4 +17,5 @@ experimental:
 
 providers:
   file:
-    filename: /etc/traefik/lapse.yml
+    # Copy lapse.yml into this directory.
+    directory: /etc/traefik/dynamic

@@ -377,7 +377,7 @@ http:
                 "127.0.0.1:8080": f"127.0.0.1:{self.port}\n    {transport}\n"
                 "    http: {middlewares: [security@file]}",
                 "entryPoints:": f"entryPoints:\n  secure:\n    address: 127.0.0.1:{self.tls_port}\n    {transport}",
-                "filename: /etc/traefik/lapse.yml": f"directory: {routes}",
+                "/etc/traefik/dynamic": str(routes),
             },
         )
         return "--configFile", self.write(
@@ -407,7 +407,8 @@ class Envoy(ReverseProxy):
             ": application": f": {name}",
             "8081": str(self.sites.get(name, self.sites["wiki.example"])),
         }
-        return yaml.load(self.read_example(Envoy.file, changes), yaml.CSafeLoader)["static_resources"]
+        self.bootstrap = yaml.load(self.read_example(Envoy.file, changes), yaml.CSafeLoader)
+        return self.bootstrap["static_resources"]
 
     @staticmethod
     def manager_of(listener):
@@ -415,6 +416,10 @@ class Envoy(ReverseProxy):
 
     def select_transport(self, filters, clusters):
         """Changes how Envoy calls the agent. The example uses HTTP."""
+
+    def route_settings(self):
+        """Returns what the transport adds to route_config."""
+        return {}
 
     def configure(self):
         self.h2_port = self.port
@@ -431,6 +436,7 @@ class Envoy(ReverseProxy):
         if {"jwt", "certificates"} & set(self.recipes):
             filters[:] = [each for each in filters if each["name"] != "passwords"]
 
+        self.manager_of(secure)["route_config"] |= self.route_settings()
         hosts = [self.manager_of(each["listeners"][0])["route_config"]["virtual_hosts"][0] for each in copies.values()]
         for host in hosts:
             host["response_headers_to_add"] = [{"header": {"key": "x-frame-options", "value": "DENY"}}]
@@ -443,7 +449,9 @@ class Envoy(ReverseProxy):
         self.manager_of(shared)["route_config"]["virtual_hosts"] = hosts
         for listener, port in (secure, self.tls_port), (shared, self.port):
             listener["address"]["socket_address"]["port_value"] = port
-        config = json.dumps({"static_resources": {"listeners": [secure, shared], "clusters": clusters}})
+        config = json.dumps(
+            self.bootstrap | {"static_resources": {"listeners": [secure, shared], "clusters": clusters}}
+        )
         return "-c", self.write("envoy.json", config), "--concurrency", 1, "--disable-hot-restart", "-l", "warn"
 
 
@@ -456,6 +464,13 @@ class EnvoyGrpc(Envoy):
         return f"{settings}\nlisten = 127.0.0.1:{self.agent_port}"
 
     def select_transport(self, filters, clusters):
-        parts = yaml.safe_load(self.read_example(self.file, {"/run/lapse-agent": str(self.dir)}))
+        parts = self.load_parts()
+        filters[:] = [each for each in filters if each["name"] != "observe"]
         index = [each["name"] for each in filters].index("lapse")
         filters[index : index + 1], clusters[:1] = parts["http_filters"], parts["clusters"]
+
+    def route_settings(self):
+        return {key: value for key, value in self.load_parts().items() if key == "typed_per_filter_config"}
+
+    def load_parts(self):
+        return yaml.safe_load(self.read_example(self.file, {"/run/lapse-agent": str(self.dir)}))

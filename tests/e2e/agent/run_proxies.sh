@@ -10,4 +10,4 @@ case ${1:-} in
 --help | -h) usage; exit 0 ;;
 esac
 install_missing php-fpm wrk
-run_pytest "$root"/tests/e2e/agent/test_{conformance_current,examples,proxy_streams,envoy}.py "$@"
+run_pytest "$root"/tests/e2e/agent/test_{conformance_current,examples,proxy_streams,envoy,rollout_current}.py "$@"

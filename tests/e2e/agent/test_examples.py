@@ -15,7 +15,7 @@ import pytest
 from tests.e2e.agent import conformance
 from tests.e2e.agent.conformance import CREDENTIALS, MEANINGS, WEBSOCKET, interpretations
 from tests.e2e.agent.sites import Site, is_flowing
-from tests.support import gateways, reverse_proxies
+from tests.support import gateways, reverse_proxies, stages
 from tests.support.harness import ROOT, eventually, run
 from tests.support.proxies import Application, user
 
@@ -32,9 +32,10 @@ EXAMPLES = {
     "envoy": reverse_proxies.Envoy,
     "envoy_grpc": reverse_proxies.EnvoyGrpc,
 }
-RECIPES = "public", "balancer"
+RECIPES = "public", "balancer", "rollout"
 ROWS = [(name, recipe) for name in EXAMPLES for recipe in ("plain", *RECIPES)]
 ROWS.remove(("caddy_debian", "balancer"))
+ROWS.remove(("caddy_debian", "rollout"))
 ROWS += ("nginx", "site"), ("nginx_sso", "site")
 LOGIN = tuple(user("dev1").items())
 
@@ -43,7 +44,8 @@ def start_site(stack, name, recipe, **attributes):
     """Returns a running example, in which dev1 has a grant for /start."""
     if name.endswith("_sso") and not shutil.which("oauth2-proxy"):
         pytest.skip("requires oauth2-proxy")
-    started = Site(stack, EXAMPLES[name].variant(recipes=(recipe,), **attributes))
+    example = stages.add_stages(EXAMPLES[name]) if recipe == "rollout" else EXAMPLES[name]
+    started = Site(stack, example.variant(recipes=(recipe,), **attributes))
     started.grant = started.proxy.grant("/start")
     return started
 
@@ -168,6 +170,28 @@ def test_a_revocation_succeeds_only_if_the_websocket_is_closed(site):
     assert is_flowing(client, server) != site.proxy.closes_streams
 
 
+@pytest.mark.parametrize("name", ["nginx_sso", "caddy_sso"])
+def test_the_stages_of_a_rollout_keep_the_single_sign_on(name):
+    """rollout.py follows the whole guide with the other examples."""
+
+    def switch(stage, paths):
+        site.proxy.run_commands(f"stage {stage}")
+        expected = [path in paths for path in ("/admin", "/shop") * 5]
+        eventually(stage, lambda: [len(send(site, path, *LOGIN)) == 2 for path in ("/admin", "/shop") * 5] == expected)
+        assert send(site, "/shop", ("X-Auth-Request-Email", "dev1")) == []
+
+    with contextlib.ExitStack() as stack:
+        site = start_site(stack, name, "rollout")
+        switch("enforce-path /admin", ["/shop"])
+        switch("observe", ["/admin", "/shop"])
+        site.revoke(site.grant, conformance.EXIT_NOT_ENDED)
+        denial = f"user:dev1 .*{site.proxy.name}/wiki.example/shop"
+        eventually("the denial is listed", lambda: re.search(denial, site.cluster.output("operator", "denials")), 0.2)
+        site.proxy.agent.stop()
+        assert len(send(site, "/admin", *LOGIN)) == 2
+        switch("enforce-all", [])
+
+
 @pytest.mark.parametrize("name", ["haproxy", "caddy", "caddy_debian", "caddy_sso", "traefik", "envoy"])
 def test_a_status_200_without_the_agents_decision_permits_nothing(name):
     """Another server takes the agent's address, and returns the request's headers with the status 200."""
@@ -255,7 +279,7 @@ def test_a_public_root_opens_no_other_path_at_traefik():
 
 def test_traefik_removes_a_bearer_token_after_the_check():
     class WithTokens(reverse_proxies.Traefik):
-        changes = {reverse_proxies.Traefik.file: {" passwords,": "", "[X-Forwarded-User,": "[Authorization,"}}
+        changes = {reverse_proxies.Traefik.file: {", passwords]": "]", "[X-Forwarded-User,": "[Authorization,"}}
         subject = "user:dev1"
 
     with contextlib.ExitStack() as stack:

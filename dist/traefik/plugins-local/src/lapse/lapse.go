@@ -1,4 +1,5 @@
-// Package lapse is a Traefik plugin that supplies the client's connection and address to the Lapse agent.
+// Package lapse is a Traefik plugin that supplies the client's connection and address to the Lapse agent. It also
+// sends the checks of an observed site.
 package lapse
 
 import (
@@ -9,14 +10,20 @@ import (
 	"strings"
 )
 
-// Config is empty, because the plugin has no settings.
-type Config struct{}
+// Config selects the middleware.
+type Config struct {
+	// Observe is the agent's URL for marked checks. If it is set, the middleware only sends those checks.
+	Observe string `json:"observe,omitempty"`
+}
 
 // CreateConfig returns the default configuration.
 func CreateConfig() *Config { return &Config{} }
 
 // New returns the middleware.
-func New(_ context.Context, next http.Handler, _ *Config, _ string) (http.Handler, error) {
+func New(_ context.Context, next http.Handler, config *Config, _ string) (http.Handler, error) {
+	if config.Observe != "" {
+		return newObserver(next, config.Observe)
+	}
 	return http.HandlerFunc(func(writer http.ResponseWriter, original *http.Request) {
 		// Traefik routes a target such as "x:http://host/admin" as "/", but forwards "http://host/admin".
 		if original.URL.Opaque != "" {

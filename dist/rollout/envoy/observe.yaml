@@ -1,0 +1,12 @@
+# Stage: the agent receives a copy of each check, and cannot fail the request.
+resources:
+  - "@type": type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig
+    name: stage
+    typed_config:
+      "@type": type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBAC
+      shadow_rules_stat_prefix: lapse_
+      shadow_rules:
+        policies:
+          "observe":
+            principals: [{any: true}]
+            permissions: [{any: true}]
