@@ -30,7 +30,7 @@ import unittest.mock
 
 from bench.offboardings import read_cpu_ms
 from tests.support import harness
-from tests.support.harness import Cluster, eventually, free_ports
+from tests.support.harness import Cluster, Node, eventually, free_ports
 from tests.support.offboardings import UNTHROTTLED
 from tests.support.proxies import Process, fetch, replace, user, write_nginx
 
@@ -63,6 +63,12 @@ action = read
 """
 
 
+def find_pid(program: Node | Process) -> int:
+    if program.process is None:
+        raise RuntimeError("a program of the benchmark is not running")
+    return int(program.process.pid)
+
+
 @dataclasses.dataclass
 class Site:
     cluster: Cluster
@@ -71,12 +77,12 @@ class Site:
     port: int
 
     def read_cpu_ms(self) -> Figures:
-        master = self.nginx.process.pid
+        master = find_pid(self.nginx)
         workers = pathlib.Path(f"/proc/{master}/task/{master}/children").read_text().split()
         return {
-            "agent": read_cpu_ms(self.agent.process.pid),
+            "agent": read_cpu_ms(find_pid(self.agent)),
             "nginx": sum(map(read_cpu_ms, workers)),
-            "node": read_cpu_ms(self.cluster.nodes[0].process.pid),
+            "node": read_cpu_ms(find_pid(self.cluster.nodes[0])),
         }
 
     def read_events(self) -> list[bytes]:
