@@ -296,12 +296,20 @@ class Settings(ProxyCase):
         eventually("the proxy admits the user", lambda: proxy.psql("read", "").returncode == 0)
         relay.hooks[b"-c work_mem="] = lambda: is_delayed.set() or not release.wait()
 
+        def count_sessions():
+            return int(re.search(r"(?m)^lapse_guard_sessions (\d+)", fetch(proxy.metrics_port, "/metrics")[2])[1])
+
         def start_reset():
             """Returns None if the readiness probe of the class's proxy has reset the setting first."""
             self.assertEqual(proxy.psql("read", "alter role current_user set work_mem = '5MB'").returncode, 0)
+            eventually("that session has ended", lambda: count_sessions() == 0)
             client = self.start_login(proxy=proxy)
-            eventually("the login waits or has completed", lambda: is_delayed.is_set() or client.poll() is not None)
-            return client if is_delayed.is_set() else None
+            # The end of that session can start the reset before the client has connected.
+            eventually(
+                "the login waits or has completed",
+                lambda: (is_delayed.is_set() and count_sessions() == 1) or client.poll() is not None,
+            )
+            return client if client.poll() is None else None
 
         return proxy, eventually("the reset has begun", start_reset), release
 
