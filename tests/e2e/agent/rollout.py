@@ -22,6 +22,8 @@ from tests.support.proxies import Application, fetch, replace, user
 from tests.support.stages import GUIDE, SITE
 
 RESET = "reset"
+# A pause of the agent that is well below the one second for which the proxies wait for a marked check.
+PAUSE_S = 0.25
 # These requests are sent once while the site is observed, and once while it is enforced.
 SAMPLE = (
     *(("dev3", "GET", path) for path in ("/", "/admin", "/cart;jsessionid=1A")),
@@ -58,7 +60,13 @@ class StreamingApplication(Application):
                 self.connection.sendall(b": ping\n\n")
             return None
 
-        do_HEAD = do_POST = do_OPTIONS = do_CONNECT = do_GET
+        def do_HEAD(self):
+            """Sends no body, which a proxy would read as the response to the connection's next request."""
+            self.send_response(200)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+        do_POST = do_OPTIONS = do_CONNECT = do_GET
 
     request_queue_size = 128
 
@@ -255,12 +263,17 @@ class Rollout:
         assert is_stream_open(*stream)
 
     def predict_denials(self):
-        """Returns the would-be denials of SAMPLE."""
+        """Returns the would-be denials of SAMPLE. A short pause of the agent must not lose any check."""
+        # HAProxy retries a check for 3 s, so the agent can receive the one that dev3 caused before its first start.
+        before = self.list_denials(True)
+        assert [key[0] for key in before.elements()] in ([], ["user:dev3"]), before
+        self.agent.send(signal.SIGSTOP)
+        threading.Timer(PAUSE_S, self.agent.send, [signal.SIGCONT]).start()
         assert not self.send_sample()
         denied = len(SAMPLE) - 1
-        eventually("the denials are listed", lambda: sum(self.list_denials(True).values()) >= denied, pause_s=0.2)
+        eventually("the denials are listed", lambda: (self.list_denials(True) - before).total() >= denied, pause_s=0.2)
         assert "user:dev3" in self.follow("## 3. Find the users who would be denied", "denials")
-        return self.list_denials(True)
+        return self.list_denials(True) - before
 
     def enforce_one_path(self):
         heading, stream = "## 4. Enforce one path", self.open_stream("dev2", "/admin/stream")
@@ -293,10 +306,21 @@ class Rollout:
 
         eventually("the proxy has switched", is_constant)
 
+    def add_paths(self):
+        """Switches the stage during a request with a grant, which a reloading proxy checks in its old process."""
+        request = conformance.encode_http1("GET /admin HTTP/1.1", credentials("dev1").items())
+        with socket.create_connection(("127.0.0.1", self.port), WAIT_TIMEOUT_S) as client:
+            client.sendall(request[:-2])
+            self.proxy.run_commands(f"stage enforce-path {' '.join(path_spellings.PROTECTED)}")
+            eventually("all paths are enforced", lambda: self.fetch_status("dev3", path_spellings.PROTECTED[-1]) == 403)
+            eventually("all workers have switched", lambda: not any(self.send_raw("/api/v1/keys") for _ in range(20)))
+            client.sendall(request[-2:])
+            response = http.client.HTTPResponse(client)
+            with contextlib.closing(response):
+                response.begin()
+                assert response.status == 200, response.headers["X-Lapse-Reason"]
+
     def try_spellings(self):
-        self.proxy.run_commands(f"stage enforce-path {' '.join(path_spellings.PROTECTED)}")
-        eventually("all paths are enforced", lambda: self.fetch_status("dev3", path_spellings.PROTECTED[-1]) == 403)
-        eventually("all workers have switched", lambda: not any(self.send_raw("/api/v1/keys") for _ in range(20)))
         for target in path_spellings.OTHERS:
             assert self.send_raw(target), target
         for target in path_spellings.DISGUISES:
@@ -340,7 +364,7 @@ class Rollout:
         expected, before = collections.Counter(), self.list_denials(False)
         for (*_, reason), count in predicted.items():
             expected[reason] += count
-        assert self.send_sample() == expected
+        assert (denied := self.send_sample()) == expected, f"denied {denied}, but predicted {predicted}"
         eventually("the real denials equal the prediction", lambda: self.list_denials(False) - before == predicted, 0.2)
 
     def roll_back(self):
@@ -371,6 +395,7 @@ def roll_out(proxy_class):
         rollout.observe_through_outages()
         predicted = rollout.predict_denials()
         rollout.enforce_one_path()
+        rollout.add_paths()
         rollout.try_spellings()
         rollout.survive_outages_outside_the_path()
         rollout.enforce_all_paths(predicted)
