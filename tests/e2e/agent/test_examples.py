@@ -184,9 +184,11 @@ def test_the_stages_of_a_rollout_keep_the_single_sign_on(name):
         site = start_site(stack, name, "rollout")
         switch("enforce-path /admin", ["/shop"])
         switch("observe", ["/admin", "/shop"])
-        site.revoke(site.grant, conformance.EXIT_NOT_ENDED)
-        denial = f"user:dev1 .*{site.proxy.name}/wiki.example/shop"
+        # An enforcing agent counts a resource as observed only after a marked check for it.
+        assert [len(send(site, path, *LOGIN)) for path in ("/start", "/later")] == [2, 2]
+        denial = f"user:dev1 .*{site.proxy.name}/wiki.example/later"
         eventually("the denial is listed", lambda: re.search(denial, site.cluster.output("operator", "denials")), 0.2)
+        site.revoke(site.grant, conformance.EXIT_NOT_ENDED)
         site.proxy.agent.stop()
         assert len(send(site, "/admin", *LOGIN)) == 2
         switch("enforce-all", [])
