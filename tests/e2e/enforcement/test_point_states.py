@@ -78,7 +78,9 @@ class Health(unittest.TestCase):
         agent = Agent(cluster, "web", cluster.nodes, settings=f"[metrics]\nlisten = 127.0.0.1:{port}").start()
         self.addCleanup(agent.stop)
         agent.wait_for("NO_GRANT")
-        names = re.findall(r"lapse_\w+", documents.block("docs/operations/monitoring.md", "increase(lapse_guard_outages"))
+        names = re.findall(
+            r"lapse_\w+", documents.block("docs/operations/monitoring.md", "increase(lapse_guard_outages")
+        )
 
         def count_outages():
             page = fetch(port, "/metrics")[2]

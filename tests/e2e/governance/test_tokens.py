@@ -189,7 +189,7 @@ class Tokens(unittest.TestCase):
 
     def test_invalid_usage_is_explained(self):
         self.assertIn("invalid token", self.check("secret", code=1))
-        self.assertIn("invalid token", self.check("", code=1))
+        self.assertIn("is empty", self.check("", code=1))
         self.assertIn("cannot read", self.lapse("proxy1", "check", "--token-file", "/nowhere", "db/x", "read", code=1))
         self.assertIn("requires SUBJECT", self.lapse("proxy1", "check", "db/x", "read", code=64))
         self.assertIn(
