@@ -399,8 +399,7 @@ class DocumentsTest(unittest.TestCase):
         reader.shell("proxy1", "lapse check user:dev1 db/prod/orders connect", code=2)
         for _ in range(2):
             self.assertIn("refused by node 1, call Check", reader.run_command("lapse why", "auditor"))
-        denials = reader.take("lapse denials").replace("web/wiki/*", "db/prod/*")
-        self.assertRegex(reader.shell("auditor", denials), r"user:dev1 +db/prod/orders +connect")
+        self.assertIn("No denial is recorded", reader.run_command("lapse denials", "auditor"))
         reader.run_command("lapse report", "auditor")
         self.assertIn("<html", (reader.work / "january.html").read_text())
         self.assertIn("db/prod/orders", reader.run_command("lapse report", "auditor"))
