@@ -200,6 +200,7 @@ EXAMPLES = [
     report(use_batch={"sequence": 1, "uses": [{"grant_id": "$active", "count": 1, "first_ms": 1, "last_ms": "$now"}]}),
     report(exposures={"version": 2, "sessions": [{"id": "$id", "grants": [{"grant_id": "$active"}], "reason": "x"}]}),
     report(refusal={**QUERY, "reason": "NO_GRANT", "count": 1}),
+    report(denial_progress={"started_ms": 1, "from_ms": 1, "through_ms": 2, "refusals_sent": 1}),
     report(goodbye={}),
     Example("Enforcement/OpenSecondStream", SECOND_STREAM, "proxy1"),
     Example("Enforcement/OpenSecondStream", {}, "proxy1", first=SECOND_STREAM),
