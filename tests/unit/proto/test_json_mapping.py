@@ -119,15 +119,15 @@ def respell_value(field, value, chance):
 
 
 def respell(descriptor, members, chance):
-    texts = []
+    strings = []
     for field in chance.sample(list(descriptor.fields), len(descriptor.fields)):
         value = members.get(field.name)
         if isinstance(value, list):
             text = f"[{','.join(respell_value(field, each, chance) for each in value)}]"
         else:
             text = "null" if value is None else respell_value(field, value, chance)
-        texts.append(f'"{chance.choice([field.name, field.json_name])}" : {text}')
-    return f"{{{', '.join(texts)}}}"
+        strings.append(f'"{chance.choice([field.name, field.json_name])}" : {text}')
+    return f"{{{', '.join(strings)}}}"
 
 
 def check(probe, message, chance):
@@ -138,8 +138,8 @@ def check(probe, message, chance):
         return f"{name}: protobuf writes this otherwise: {ours}"
     if json_format.Parse(ours, type(message)()) != message:
         return f"{name}: protobuf reads something else in {ours}"
-    texts = [json_format.MessageToJson(message, preserving_proto_field_name=b, indent=None) for b in (True, False)]
-    for theirs in *texts, respell(message.DESCRIPTOR, json.loads(ours), chance):
+    strings = [json_format.MessageToJson(message, preserving_proto_field_name=b, indent=None) for b in (True, False)]
+    for theirs in *strings, respell(message.DESCRIPTOR, json.loads(ours), chance):
         read = probe.ask("to-bytes", name, theirs)
         if read != data.hex():
             return f"{name}: we read {read} in {theirs}"
