@@ -69,7 +69,7 @@ Test(bench_peers, endpoints_and_tunings_are_checked)
                  {"", "default", LAPSE_INVALID_ARGUMENT},
                  {"a", "default", LAPSE_INVALID_ARGUMENT},
                  {"a:1,,b:2", "default", LAPSE_INVALID_ARGUMENT},
-                 {"a:1,a:1,a:1,a:1,a:1,a:1,a:1,a:1", "default", LAPSE_INVALID_ARGUMENT}};
+                 {"a:1,a:2,a:3,a:4,a:5,a:6,a:7,a:8", "default", LAPSE_INVALID_ARGUMENT}};
     for (size_t i = 0; i < sizeof given / sizeof given[0]; i++) {
         struct peer peer = {0};
         struct lapse_error error;
