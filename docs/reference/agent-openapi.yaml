@@ -8,7 +8,12 @@ info:
     lapse-agent(5) specifies forward authentication (/auth and /denial).
   license: { name: Apache-2.0, identifier: Apache-2.0 }
 servers:
-  - url: http://127.0.0.1:7480
+  - url: http://localhost
+    description: The default address, which is the Unix socket /run/lapse-agent/http.sock.
+  - url: http://127.0.0.1:{port}
+    description: An agent whose http.listen is a loopback port.
+    variables:
+      port: { default: "7480" }
 paths:
   /v1/connections:
     get:
@@ -36,7 +41,7 @@ paths:
         "200":
           description: >-
             Server-sent events in ASCII. The data of the first is a Greeting, that of an event named keepalive is a
-            Keepalive, and that of the others is a Termination.
+            Keepalive, and that of the others is a Termination or a Warning.
           content:
             text/event-stream:
               schema: { type: string }
@@ -131,6 +136,10 @@ components:
       properties:
         program: { $ref: "#/components/schemas/RunId" }
         version: { type: integer, const: 2 }
+        workers:
+          type: array
+          description: The other programs of the service, which are named NAME or NAME.worker-N.
+          items: { $ref: "#/components/schemas/ProgramName" }
     Keepalive:
       type: object
       required: [connections]
@@ -148,6 +157,20 @@ components:
         reason: { type: string, description: Close the connections for every reason., examples: [REVOKED, EXPIRED] }
         detail: { type: string }
         grant: { type: string }
+    Warning:
+      type: object
+      description: The access of these connections expires soon. Do not close or report them yet.
+      required: [connections, expiring, deadline_ms, remaining_ms, grant]
+      properties:
+        connections: { type: array, maxItems: 0, items: { $ref: "#/components/schemas/ConnectionName" } }
+        expiring:
+          type: array
+          minItems: 1
+          maxItems: 200
+          items: { $ref: "#/components/schemas/ConnectionName" }
+        deadline_ms: { type: integer, format: int64, description: "When the access expires, in Unix milliseconds." }
+        remaining_ms: { type: integer, format: int64, minimum: 0, description: The time until that deadline. }
+        grant: { type: string, description: The current grant of the connections. }
     Check:
       type: object
       description: One of subject, token and certificate identifies the client.
@@ -184,6 +207,10 @@ components:
         revision: { type: integer, format: int64, description: The revision of the agent's cache. }
         staleness_ms: { type: integer, format: int64, description: The time since the cluster's last message or -1. }
         valid_for_ms: { type: integer, format: int64, description: How long the decision is valid without a stream. }
+        deadline_ms:
+          type: integer
+          format: int64
+          description: In a permit, when the grant or its token expires, in Unix milliseconds.
     Report:
       type: object
       description: The run's ID, and exactly one other field.
@@ -288,7 +315,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Error", properties: { code: { enum: [resource_exhausted] } } }
     Unavailable:
-      description: The agent has 64 programs, is stopping, or cannot write its state directory.
+      description: The agent has 256 programs, is stopping, or cannot write its state directory.
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Error", properties: { code: { enum: [resource_exhausted, unavailable] } } }

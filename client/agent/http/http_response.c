@@ -135,6 +135,8 @@ json_t *http_respond_members(const struct agent_response *response)
 enum MHD_Result http_respond_json(struct MHD_Connection *connection, const struct agent_response *response)
 {
     json_t *json = http_respond_members(response);
+    if (json != NULL && response->permit)
+        CHECK(json_object_set_new(json, "deadline_ms", json_integer(response->decision.deadline_ms)) == 0);
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
     /* MHD_NO closes the connection, which no proxy treats as a permit. */
     enum MHD_Result sent =

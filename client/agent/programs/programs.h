@@ -3,6 +3,7 @@
  *   the program                        the agent
  *   GET /v1/connections       ---->    returns a stream and an ID
  *   POST /v1/check            ---->    permitted: the connection becomes a guard session under the allowing grant
+ *   warns its user            <----    the stream names the connections whose access expires soon: on_warn_session
  *                                      ... access is revoked or expires: on_terminate_session
  *   closes the connection     <----    the stream sends the reason and the names of the affected connections
  *   POST /v1/connections      ---->    the session is closed only after this confirmation
@@ -99,6 +100,9 @@ lapse_result programs_drained(struct programs *programs, const char *id, struct 
 
 /* The guard's termination callback for sessions of this module. */
 void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
+/* The guard's warning callback for sessions of this module. A disconnected program receives the warning when it
+ * resumes. */
+void programs_on_warn_session(struct lapse_guard_session *session, const struct lapse_guard_termination *ending);
 
 struct programs_status {
     uint32_t connected, silent; /* The numbers of connected and of disconnected programs. */

@@ -180,7 +180,7 @@ class Program(ProxyWithAgent):
     """Closes the connections that its stream names, while `obeys` is set. It never resumes a stream."""
 
     def __init__(self, *arguments, **options):
-        self.servers, self.obeys = {}, threading.Event()
+        self.servers, self.warnings, self.obeys = {}, [], threading.Event()
         self.obeys.set()
         super().__init__(*arguments, **options)
 
@@ -203,7 +203,11 @@ class Program(ProxyWithAgent):
 
     def follow(self, run, events):
         with contextlib.suppress(OSError, http.client.HTTPException):
-            for names in filter(None, (event["connections"] for event in events)):
+            for event in events:
+                if "expiring" in event:
+                    self.warnings.append(event)
+                if not (names := event["connections"]):
+                    continue
                 self.obeys.wait()
                 for name in self.servers.keys() & names:
                     self.servers.pop(name).close()

@@ -21,7 +21,7 @@ REFERENCE = "docs/reference/agent-protocol.md"
 SPEC = yaml.safe_load((ROOT / "docs/reference/agent-openapi.yaml").read_text())
 CONNECTIONS, CHECK, EVALUATION = "/v1/connections", "/v1/check", "/access/v1/evaluation"
 ACCESS = {"subject": principal("dev1"), "resource": "db/prod/orders", "action": "read"}
-MAX_PROGRAMS = 64
+MAX_PROGRAMS = 256
 KEEPALIVE = b'data: {"connections":[]}\n'
 
 
@@ -197,6 +197,6 @@ class Protocol(unittest.TestCase):
         self.assertEqual(self.errors, listed - {("503", "unavailable")})
 
         examples = [json.loads(line) for line in re.findall(r"^(?:data: )?(\{.*\})$", page, re.M)]
-        names = "Greeting", "Keepalive", "Termination", "Check", "Decision", "Report", "Error"
+        names = "Greeting", "Keepalive", "Termination", "Warning", "Check", "Decision", "Report", "Error"
         for example, name in zip(examples, names, strict=True):
             jsonschema.validate(example, forbid_other_fields(SCHEMAS[name]))

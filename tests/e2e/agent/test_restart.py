@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
+import operator
 import signal
 import socket
 import threading
@@ -21,6 +22,7 @@ from tests.support.proxies import fetch
 from tests.support.subscriber import Link
 
 KINDS = WebProxy, Program
+WARNED = operator.itemgetter("grant", "deadline_ms")
 each_kind = pytest.mark.parametrize("kind", KINDS)
 
 
@@ -77,6 +79,40 @@ def test_G11_restarts_fail_no_check_and_close_no_session(cluster, kind):
                 site.restart()
         assert fetch(metrics, "/readyz")[0] == 200
         assert_supervised(cluster, grant, client)
+
+
+def test_a_program_is_warned_of_its_last_deadline_despite_a_restart(cluster):
+    def extend(grant, duration_ms):
+        request = dict(extends=grant.id, duration_ms=duration_ms, justification="more time")
+        pending = cluster.grants("dev1", "Request", **request).grant
+        return cluster.grants("oncall", "Approve", grant_id=pending.id).grant
+
+    def prepare(site, lead_ms):
+        """Returns the grants that expire, or None if the machine was too slow to prepare them before their warning."""
+        with contextlib.suppress(grpc.RpcError):
+            moved = site.grant(duration_ms=lead_ms)
+            extension = extend(moved, 60_000 + lead_ms)
+            extended, plain = (site.grant(duration_ms=60_000 + 2 * lead_ms) for _ in range(2))
+            extend(extended, 600_000)
+            for grant in plain, extended:
+                site.open(grant)
+            site.open(moved)
+            if time.time() * 1000 < moved.deadline_ms:
+                site.restart()
+                return (plain, extension) if time.time() * 1000 < extension.deadline_ms - 61_000 else None
+
+    for lead_ms in 2000, 6000, 20_000:
+        with Program(cluster) as site:
+            site.wait_ready()
+            if not (expiring := prepare(site, lead_ms)):
+                continue
+            expected = {(grant.id, grant.deadline_ms) for grant in expiring}
+            eventually("both warnings arrive", lambda: expected <= set(map(WARNED, site.warnings)))
+            assert set(map(WARNED, site.warnings)) == expected
+            for event in site.warnings:
+                assert 0 < event["remaining_ms"] <= 63_000 and len(site.servers.keys() & event["expiring"]) == 1
+            return
+    pytest.fail("the machine is too slow to prepare the sessions before their warnings")
 
 
 def test_G11_a_restart_fails_no_check_if_the_successor_connects_to_a_frozen_node():

@@ -127,7 +127,8 @@ static bool decide_query(struct lapse_guard *guard, const struct lapse_guard_que
                                               .epoch = 1,
                                               .revision = guard->revision,
                                               .staleness_ms = 12,
-                                              .valid_for_ms = permit ? 2900 : 0};
+                                              .valid_for_ms = permit ? 2900 : 0,
+                                              .deadline_ms = permit ? 1799582400000 : 0};
     if (grant != NULL)
         (void)snprintf(decision->grant, sizeof decision->grant, "%s", grant->id);
     if (grant != NULL && query->token_sha256.len > 0)

@@ -267,7 +267,7 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
         is_denied_by_missed_lock(guard, &view, &normalized.query, traits.admitted)) {
         decided.permit = false;
         decided.verdict = grant_verdict_name(GRANT_LOCKED);
-        decided.valid_for_ms = 0;
+        decided.valid_for_ms = decided.deadline_ms = 0;
     }
     if (decided.permit && !options->adopts && lacks_presenter(guard, &normalized.query)) {
         /* The grant has arrived, or the guard has registered again, since the caller's guard_list_presenter. */
@@ -278,7 +278,7 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
     if (decided.permit && !assign_use(retainer, options)) {
         decided.permit = false;
         decided.verdict = grant_verdict_name(GRANT_USED_UP);
-        decided.valid_for_ms = 0;
+        decided.valid_for_ms = decided.deadline_ms = 0;
     }
     const bool adopts_denied = options->adopts && !decided.permit &&
                                guard_view_state(&view, now_us) == LAPSE_GUARD_DECIDING &&

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/guard/deferred_sessions.h"
+#include "client/lib/guard/guard_handover.h"
 #include "client/lib/guard/limits.h"
 #include "proto/command/exposure_reasons.h"
 #include "proto/grant/identifiers.h"
@@ -692,6 +693,9 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     session->token_until_ms = terms->token_until_ms;
     const int64_t until_ms = token_deadline_ms(grant->deadline_ms, terms->token_until_ms);
     schedule_check(sessions, session, until_ms, time_ms);
+    if (terms->restored_id != NULL) /* Only the snapshot shows whether an extension makes a warning unnecessary. */
+        session->warn_ms =
+            token_deadline_ms(max_i64(session->warn_ms, time_ms + GUARD_TAKEOVER_MS), session->token_until_ms);
     SLIST_INIT(&session->links);
     atomic_init(&session->until_ms, until_ms);
     session_group_enter(sessions, grant, session);

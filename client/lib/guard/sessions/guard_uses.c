@@ -95,6 +95,7 @@ static void permit_use(const struct guard_view *view, int64_t deadline_ms, int64
     int64_t left_ms = deadline_ms - guard_state_time_ms(&view->state, now_us);
     decision->permit = true;
     decision->verdict = "ALLOWS";
+    decision->deadline_ms = deadline_ms;
     decision->valid_for_ms = min_i64(left_ms, guard_state_valid_for_ms(&view->state, now_us));
 }
 

@@ -57,6 +57,7 @@ static void run_session_callbacks(struct lapse_guard *guard)
             .detail = ends ? detail : "",
             .left_ms = ends ? 0 : session->end_ms - guard_session_time(guard).ms,
             .revision = ends ? session->revision : 0,
+            .deadline_ms = ends ? 0 : session->end_ms,
         };
         grant_id_format(ends ? session->ended_grant : session->group->grant, grant);
         guard->shared->calling = session;

@@ -74,6 +74,7 @@ static void permit_access(const struct guard_view *view, const struct guard_entr
 {
     decision->permit = true;
     decision->verdict = "ALLOWS";
+    decision->deadline_ms = entry->deadline_ms;
     /* The decision is valid until the grant's deadline or the lease's expiry, whichever is first. */
     int64_t lease_left_ms = guard_state_valid_for_ms(&view->state, now_us), left = entry->deadline_ms - time_ms;
     decision->valid_for_ms = lease_left_ms < left ? lease_left_ms : left;
@@ -117,7 +118,7 @@ static bool begin_decision(const struct guard_view *view, const struct lapse_gua
     decision->epoch = view->state.epoch;
     decision->revision = view->state.revision;
     decision->staleness_ms = guard_state_staleness_ms(&view->state, now_us);
-    decision->valid_for_ms = 0;
+    decision->valid_for_ms = decision->deadline_ms = 0;
     memset(decision->reserved, 0, sizeof decision->reserved);
     decision->verdict = lapse_guard_state_name(state);
     if (state == LAPSE_GUARD_DECIDING)

@@ -356,8 +356,9 @@ Test(agent_http, programs_send_checks_as_json)
     const char *answer = request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"read\"}");
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "\"permit\":true");
-    assert_says(answer, "\"valid_for_ms\":2900");
+    assert_says(answer, "\"valid_for_ms\":2900,\"deadline_ms\":1799582400000}");
     answer = request_check("{\"subject\":\"user:dev1\",\"resource\":\"db/orders\",\"action\":\"write\"}");
+    assert_says(answer, "\"valid_for_ms\":0}");
     assert_says(answer, "HTTP/1.1 200 ");
     assert_says(answer, "\"permit\":false,\"reason\":\"NO_GRANT\"");
 }

@@ -160,6 +160,13 @@ static void end_access(uint32_t session)
     programs_on_end_session(&guard.sessions[session], &ending);
 }
 
+static void warn_of_expiry(uint32_t session, int64_t deadline_ms)
+{
+    const struct lapse_guard_termination ending = {
+        .grant = "01M0000000000000000000TEST", .reason = "EXPIRED", .detail = "", .deadline_ms = deadline_ms};
+    programs_on_warn_session(&guard.sessions[session], &ending);
+}
+
 /* --- The tests ---------------------------------------------------------------------------------------------------- */
 
 Test(agent_programs, a_connection_ends_only_when_the_program_reports_it)
@@ -199,7 +206,7 @@ Test(agent_programs, the_connections_of_one_cause_are_terminated_and_confirmed_t
         request, sizeof request,
         "GET /v1/connections?version=2&program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n", id);
     stream = send_request(request);
-    read_until(&stream, "\"version\":2}");
+    read_until(&stream, "\"version\":2,\"workers\":[]}");
     read_until(&stream, "{\"connections\":[\"c0\",\"c1\"],\"reason\":\"REVOKED\"");
     read_until(&stream, "{\"connections\":[\"c2\"],\"reason\":\"EXPIRED\"");
     send_post("/v1/connections", "HTTP/1.1 400 ", "{\"program\":\"%s\",\"ended\":[%s]}", id, "\"c0\",7");
@@ -208,6 +215,52 @@ Test(agent_programs, the_connections_of_one_cause_are_terminated_and_confirmed_t
               "\"c0\",\"unknown\",\"c2\"");
     expect(guard.n_open == 2 && guard.sessions[1].data != NULL && guard.sessions[3].data != NULL);
     (void)close(stream.fd);
+}
+
+Test(agent_programs, a_resumed_stream_has_the_latest_warning_of_each_connection_that_may_stay_open)
+{
+    char id[33], again[33], name[8];
+    struct reader stream = open_stream("", id);
+    for (int i = 0; i < 5; i++) {
+        (void)snprintf(name, sizeof name, "c%d", i);
+        request_check("\"permit\":true", id, name);
+    }
+    break_stream(&stream);
+    for (uint32_t i = 0; i < 5; i++)
+        warn_of_expiry(i, 1000);
+    warn_of_expiry(0, 2000);
+    end_access(1);
+    warn_of_expiry(1, 2000);
+    confirm_termination("{\"ended\":true}", id, "c2");
+    stream = open_stream(id, again);
+    read_until(&stream, "\"expiring\":[\"c0\"],\"deadline_ms\":2000,");
+    const char *termination = strstr(stream.text, "{\"connections\":[\"c1\"],");
+    expect_not_null(termination);
+    expect_not_null(strstr(termination, "data: {\"connections\":[],\"expiring\":[\"c3\",\"c4\"],\"deadline_ms\":1000,"
+                                        "\"remaining_ms\":0,\"grant\":\"01M0000000000000000000TEST\"}\n\n"));
+    expect_eq(guard.n_open, 4, "a warning closes nothing");
+    (void)close(stream.fd);
+}
+
+Test(agent_programs, the_first_event_names_the_other_workers_of_the_service)
+{
+    static const char *const names[] = {"proxy.worker-12", "proxy.worker-", "proxy.worker-2x", "proxy2",
+                                        "proxy2.worker-2"};
+    char id[33];
+    struct lapse_error error;
+    stop_agent();
+    for (size_t i = 0; i < ARRAY_LEN(names); i++)
+        expect(lapse_is_ok(program_file_write(directory, names[i], &error)));
+    start_agent();
+    struct reader stream = open_stream("", id);
+    read_until(&stream, "\"workers\":[\"proxy.worker-12\"]}");
+    struct reader other =
+        send_request("GET /v1/connections?version=2&program=proxy.worker-12 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    read_until(&other, "\"workers\":[\"proxy\"]}");
+    for (size_t i = 0; i < ARRAY_LEN(names); i++)
+        program_file_remove(directory, names[i]);
+    (void)close(stream.fd);
+    (void)close(other.fd);
 }
 
 Test(agent_programs, a_session_is_deferred_until_the_program_requests_its_record)
