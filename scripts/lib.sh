@@ -55,7 +55,7 @@ if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test_packages+=(pos
 if grep -qsx VERSION_CODENAME=trixie /etc/os-release; then test_packages+=(postgresql-17-repack); fi
 # scripts/lint needs these packages for new files. Debian 12 has this release of clang-tidy in its security suite.
 clang_tidy=clang-tidy-22
-test_packages+=(python3-pip)
+test_packages+=(python3-pip python3-venv)
 if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then test_packages+=("$clang_tidy"); fi
 # The packages that scripts/site needs.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)

@@ -18,7 +18,7 @@ import struct
 import sys
 import urllib.parse
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "docs/examples"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "client/python"))
 import lapse_session
 
 ACTIONS = {"GET": "read", "POST": "write"}

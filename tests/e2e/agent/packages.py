@@ -9,6 +9,7 @@ from tests.support.harness import BUILD, LAPSE, ROOT, Cluster, free_ports, run
 from tests.support.proxies import Process
 
 GO, NODEJS, EXAMPLES = ROOT / "client/go", ROOT / "client/nodejs", ROOT / "docs/examples"
+PYTHON = ROOT / "client/python"
 
 
 def build_go_example(name, directory, source=GO):

@@ -1,7 +1,7 @@
 """Tests scripts/conformance, and with it the reference client and the Go and Node.js packages.
 
-Each broken client is a patched copy of docs/examples/lapse_session.py. The command mostly waits, so a test runs several
-programs at once."""
+Each broken client is a patched copy of the Python package. The command mostly waits, so a test runs several programs
+at once."""
 
 import concurrent.futures
 import contextlib
@@ -18,7 +18,7 @@ import unittest
 
 import pytest
 
-from tests.e2e.agent.packages import EXAMPLES, NODEJS, build_go_example
+from tests.e2e.agent.packages import EXAMPLES, NODEJS, PYTHON, build_go_example
 from tests.support import documents
 from tests.support.harness import BUILD, ROOT, WAIT_TIMEOUT_S, eventually, run
 
@@ -31,23 +31,24 @@ PASSED = "The program passed all 24 scenarios."
 EXIT_FAILED, EXIT_UNTESTED, EXIT_USAGE = 1, 3, 64
 
 TERMINATE = 'self._sessions[name]._terminate(event["reason"], event["detail"])'
-REGISTER = "session = self._sessions[name] = Session(self, name)"
-REPORT = "if not isinstance(outcome, Denied):"
+REGISTER = "self._sessions[session.name] = session"
+REPORT = "if not session._is_denied:"
 CONNECT = "upstream_reader, upstream = await asyncio.open_connection(host, port)"
 CONTACT = "self._last_contact = time.monotonic()\n                if line"
+DISCONNECT = "is_set():\n                self._is_connected.clear()"
 ON_UVLOOP = {"asyncio.run(": "import uvloop\nuvloop.install()\nasyncio.run("}
 
 # Each defect has the rule that it breaks, and the replacements that plant it in the reference client.
 DEFECTS = {
-    "confirms without closing": ("close-before-you-report", {TERMINATE: "self._queue_report(name)"}),
+    "confirms without closing": ("close-before-you-report", {TERMINATE: "self._queue_report(name, True)"}),
     "ignores silence": ("close-everything-after-silence", {"if self._last_contact == contact:": "if False:"}),
     "ignores denials": ("check-every-connection", {'if response["permit"] is not True:': "if False:"}),
     "closes all connections": ("keep-other-connections-open", {TERMINATE: 'self._terminate_all("REVOKED", "")'}),
     "registers after the check": (
         "register-before-you-check",
         {
-            REGISTER: "session = Session(self, name)",
-            "await asyncio.shield(check)": "await asyncio.shield(check); self._sessions[name] = session",
+            REGISTER: "pass",
+            "self.subject, self.grant =": "self._agent._sessions[self.name] = self; self.subject, self.grant =",
             "del self._sessions[session.name]": "self._sessions.pop(session.name, None)",
         },
     ),
@@ -57,7 +58,7 @@ DEFECTS = {
     ),
     "reports at a half-close": (
         "track-both-directions",
-        {"if can_half_close:": "self._agent._queue_report(self.name)\n            if can_half_close:"},
+        {"if can_half_close:": "self._agent._queue_report(self.name, True)\n            if can_half_close:"},
     ),
 }
 FURTHER_DEFECTS = {
@@ -67,7 +68,10 @@ FURTHER_DEFECTS = {
     ),
     "checks only clients with a credential": (
         "deny-requests-without-a-credential",
-        {"if status in (400, 413):": 'if not request["token"]:\n            return\n        if status in (400, 413):'},
+        {
+            "del self._request": 'self._token = self._request["token"]',
+            "if status in (400, 413):": "if not self._token:\n            return\n        if status in (400, 413):",
+        },
     ),
     "skips long lines": (
         "handle-large-events",
@@ -85,22 +89,22 @@ FURTHER_DEFECTS = {
         "contain-failures",
         {
             # The scenario that raises the exception passes, and so would the next one with a new process.
-            "_shut_down(sock) if is_denied": "(_shut_down(sock), 1 / 0) if is_denied",
+            "_sockets.shut_down(sock) if is_denied": "(_sockets.shut_down(sock), 1 / 0) if is_denied",
             "except (Exception, asyncio.CancelledError) as": "except OSError as",
-            "except Exception as error:  # Rule": "except (Error, OSError, EOFError) as error:  # Rule",
+            "_stream()\n            except Exception": "_stream()\n            except (Unavailable, OSError, EOFError)",
             "        if self._task:\n            self._task.cancel()\n": "",
             '        # Rule "Discard buffered data".': "        self._task and self._task.cancel()  #",
         },
     ),
     "ignores events": ("close-every-named-connection", {TERMINATE: "pass"}),
-    "closes gracefully": ("discard-buffered-data", {"else _reset(sock))": "else None)"}),
+    "closes gracefully": ("discard-buffered-data", {"else _sockets.reset(sock))": "else None)"}),
     "leaves an upload to the kernel": ("discard-buffered-data", {"if _has_unsent_data(writer):": "if False:"}),
-    "reports only terminations": ("report-every-closed-connection", {REPORT: "if session._termination:"}),
+    "reports only terminations": ("report-every-closed-connection", {REPORT: "if session.termination:"}),
     "ignores unknown names": (
         "report-unknown-names",
-        {REPORT: "if outcome is None or session._termination:", " self._queue_report(name)": " pass"},
+        {REPORT: "if session.grant or session.termination:", "self._queue_report(name, is_urgent=True)": "pass"},
     ),
-    "never reconnects": ("resume-an-interrupted-stream", {"self._is_connected.clear()": "return"}),
+    "never reconnects": ("resume-an-interrupted-stream", {DISCONNECT: "is_set():\n                return"}),
     "ignores status 410": ("close-everything-when-the-run-is-lost", {"if status == 410:": "if False:"}),
     "is named after its process": (
         "keep-the-program-name",
@@ -124,7 +128,7 @@ FURTHER_DEFECTS = {
     ),
     "never resumes": (
         "resume-an-interrupted-stream",
-        {"self._is_connected.clear()": 'self._is_connected.clear(); self._run_id = None; self._terminate_all("", "")'},
+        {DISCONNECT: DISCONNECT + '; self._run_id = None; self._terminate_all("", "")'},
     ),
     "restarts the silence timeout at each attempt": (
         "close-everything-after-silence",
@@ -162,17 +166,15 @@ class CommandCase(unittest.TestCase):
         self.assertTrue(any(line.startswith("ok ") for line in command.stdout))
         return command
 
-    def patch_proxy(self, name, replacements, file="lapse_session.py"):
+    def patch_proxy(self, name, replacements, files="lapse_session/*.py"):
         """Copies the HTTP proxy and the reference client, patches one of them, and returns the proxy's command."""
         directory = self.directory / name
-        directory.mkdir()
-        for each in "http_proxy.py", "lapse_session.py":
-            shutil.copy(EXAMPLES / each, directory)
-        source = (directory / file).read_text()
+        shutil.copytree(PYTHON / "lapse_session", directory / "lapse_session", ignore=lambda *_: ["__pycache__"])
+        shutil.copy(EXAMPLES / "http_proxy.py", directory)
         for old, new in replacements.items():
-            self.assertEqual(source.count(old), 1, f"{file} has changed; update the patch of {name!r}: {old}")
-            source = source.replace(old, new)
-        (directory / file).write_text(source)
+            matches = [path for path in directory.glob(files) for _ in range(path.read_text().count(old))]
+            self.assertEqual(len(matches), 1, f"{files} has changed; update the patch of {name!r}: {old}")
+            matches[0].write_text(matches[0].read_text().replace(old, new))
         return directory / "http_proxy.py", *HTTP
 
 

@@ -10,7 +10,7 @@ import unittest
 
 import pytest
 
-from tests.support import documents, harness
+from tests.support import documents, harness, pypi
 from tests.support.harness import ROOT, eventually, free_ports
 from tests.support.reader import Reader
 
@@ -37,7 +37,9 @@ class Readme(unittest.TestCase):
     def start_cluster(self, nodes=1):
         self.reader = reader = Reader(self, README, nodes, heading="## Request, approve, revoke")
         (reader.work / "run").mkdir()
-        links = {"scripts": ROOT / "scripts", "docs": ROOT / "docs", "run/quickstart": reader.dir / "cluster"}
+        links = {name: ROOT / name for name in ("scripts", "docs", "client")} | {
+            "run/quickstart": reader.dir / "cluster"
+        }
         for name, target in links.items():
             (reader.work / name).symlink_to(target)
         # Each command runs in a new shell, so the test passes on the variables and the function.
@@ -86,8 +88,9 @@ class Readme(unittest.TestCase):
         (reader.work / "proxy.py").write_text(with_free_ports(source))
         commands, shown = read_session("proxy.py")
         reader.commands = [with_free_ports(command).removesuffix(" &") for command in commands]
+        pypi.run_online("bash", "-c", reader.take("python3 -m venv"), cwd=reader.work)
         reader.start_command("docs/examples/order_feed.py")
-        log = reader.start_command("PYTHONPATH")
+        log = reader.start_command("run/venv/bin/python")
         self.run_and_keep(reader.take("GRANT="), "GRANT")
         reader.run_command("lapse_as oncall approve")
         self.run_and_keep(reader.take("TOKEN="), "TOKEN")

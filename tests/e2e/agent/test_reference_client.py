@@ -1,23 +1,22 @@
-"""Tests the properties of docs/examples/lapse_session.py that the rules leave optional, with a real agent."""
+"""Tests the properties of the Python package that the rules leave optional, with a real agent."""
 
 import asyncio
 import contextlib
 import itertools
-import runpy
 import socket
 import time
-import types
 import unittest
 
+import lapse_session
 import pytest
 import uvloop
+from lapse_session._agent import BATCH_SIZE, RETRY_INTERVAL_S, SILENCE_TIMEOUT_S
 
-from tests.e2e.agent.packages import EXAMPLES, AgentCase
+from tests.e2e.agent.packages import AgentCase
 from tests.support.harness import WAIT_TIMEOUT_S, eventually, principal
 
 pytestmark = pytest.mark.no_sanitizer
 
-lapse_session = types.SimpleNamespace(**runpy.run_path(EXAMPLES / "lapse_session.py"))
 sequence = itertools.count(1)
 
 
@@ -72,7 +71,7 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
     async def test_a_session_survives_an_interrupted_stream(self):
         sessions = await self.open_sessions(1)
         n_streams = self.client.n_streams
-        self.client._stream.transport.abort()
+        self.client._stream.abort()
         await wait_until("the client opens another stream", lambda: self.client.n_streams > n_streams)
         await self.assert_revocation_is_enforced()
         self.assertEqual(await sessions, ["REVOKED"])
@@ -114,7 +113,7 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         # Neither a resumed stream nor a new run confirms the failed session.
         for run_id in self.client._run_id, None:
             n_streams, self.client._run_id = self.client.n_streams, run_id
-            self.client._stream.transport.abort()
+            self.client._stream.abort()
             await wait_until(
                 "the client is connected",
                 lambda: self.client.n_streams > n_streams and self.client._is_connected.is_set(),
@@ -152,13 +151,13 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
 
     async def test_a_session_survives_a_blocked_event_loop(self):
         sessions = await self.open_sessions(1)
-        time.sleep(lapse_session.SILENCE_TIMEOUT_S + 0.5)
-        await asyncio.sleep(2 * lapse_session.RETRY_INTERVAL_S)
+        time.sleep(SILENCE_TIMEOUT_S + 0.5)
+        await asyncio.sleep(2 * RETRY_INTERVAL_S)
         await self.assert_revocation_is_enforced()
         self.assertEqual(await sessions, ["REVOKED"])
 
     async def test_a_shutdown_reports_all_sessions_in_batches(self):
-        sessions = await self.open_sessions(2 * lapse_session.BATCH_SIZE + 1)
+        sessions = await self.open_sessions(2 * BATCH_SIZE + 1)
         self.client.n_reports = 0
         await self.stack.aclose()
         self.assertEqual(set(await sessions), {"SHUTDOWN"})

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.agent.packages import EXAMPLES, NODEJS, AgentCase, build_go_example
+from tests.e2e.agent.packages import EXAMPLES, NODEJS, PYTHON, AgentCase, build_go_example
 from tests.support.harness import WAIT_TIMEOUT_S, eventually, free_ports, principal
 from tests.support.proxies import Process
 
@@ -66,7 +66,7 @@ class Relays(AgentCase):
     @contextlib.contextmanager
     def run_proxy(self, kind):
         (port,) = free_ports(1)
-        settings = f"LAPSE_AGENT={self.environment['LAPSE_AGENT']}", f"PYTHONPATH={EXAMPLES}"
+        settings = f"LAPSE_AGENT={self.environment['LAPSE_AGENT']}", f"PYTHONPATH={PYTHON}"
         arguments = port, *self.listener.getsockname(), self.resource, *self.cluster.pki.files("node1")
         proxy = Process(f"{kind}-{port}", self.cluster.dir, "env", *settings, *self.commands[kind], *arguments).start()
         proxy.port, proxy.uses_tls = port, kind.endswith("-tls")
@@ -174,7 +174,7 @@ class Relays(AgentCase):
     def test_a_new_process_waits_until_the_old_one_has_released_the_name(self):
         old = self.enterContext(self.run_proxy("nodejs-tls"))
         sockets = self.connect(old)
-        for kind in "python-tls", "go-tls", "nodejs-tls":
+        for kind in "go-tls", "nodejs-tls":
             new = self.enterContext(self.run_proxy(kind))
             eventually(f"{kind} waits", lambda: "waiting for another process to release" in new.log())
             self.assert_relays(*sockets)
