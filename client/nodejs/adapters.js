@@ -7,15 +7,17 @@ import { isPromise } from "node:util/types";
 
 import {
   NO_SESSION,
+  SESSION,
   callHandler,
   callNextHandler,
+  hasSession,
   observeEnd,
+  requireSession,
   sessionOf,
-  sessions,
   wrapArguments,
   wrapListeners,
 } from "./handlers.js";
-import { beginHandler, isActive, reportError } from "./session.js";
+import { beginHandler, isActive, reportError, termination } from "./session.js";
 
 // Calls a handler whose last argument may be a callback, with which it passes the request on to the next handler.
 function callMiddleware(session, handler, self, args, options) {
@@ -43,7 +45,7 @@ export function trackExpress(app) {
   trackedByExpress.add(app);
   const handle = app.handle;
   app.handle = (request, response, next) => {
-    if (!sessions.has(request)) {
+    if (!request[SESSION]) {
       console.error(new Error(NO_SESSION));
       return void response.writeHead(500).end();
     }
@@ -64,7 +66,7 @@ function trackLayers(prototype) {
   for (const name of names) {
     const method = prototype[name];
     prototype[name] = function (...args) {
-      const session = sessions.get(args.at(-3)); // The arguments end with the request, the response and `next`.
+      const session = args.at(-3)[SESSION]; // The arguments end with the request, the response and `next`.
       if (!session) return method.apply(this, args);
       const onRejected = (error) => args.at(-1)(error || new Error("Rejected promise"));
       const handle = (...args) => void callMiddleware(session, this.handle, undefined, args, { onRejected });
@@ -90,7 +92,7 @@ export function trackFastify(app) {
   wrapArguments(app, ["setErrorHandler"], (handler) => trackFastifyStep("errorHandler", handler));
   // The wrapper of this hook rejects a request without a session, before any other hook runs.
   app.addHook("onRequest", (request, reply, done) => {
-    trackReply(sessionOf(request), reply);
+    trackReply(requireSession(request), reply);
     done();
   });
   app.addHook("onRoute", (route) => {
@@ -128,13 +130,13 @@ function trackFastifyStep(step, handler) {
   if (Array.isArray(handler)) return handler.map((each) => trackFastifyStep(step, each));
   if (FASTIFY_REQUEST_STEPS.includes(step)) {
     return function (...args) {
-      const session = sessionOf(args[0]);
+      const session = requireSession(args[0]);
       return callNextHandler(session, () => callMiddleware(session, handler, this, args));
     };
   }
   if (!FASTIFY_RESPONSE_STEPS.includes(step)) return handler;
   return function (...args) {
-    const session = sessions.get(args[step === "errorHandler" ? 1 : 0].raw);
+    const session = args[step === "errorHandler" ? 1 : 0].raw?.[SESSION];
     // These steps do not prove that the handler has finished. For example, "onTimeout" runs concurrently with it.
     return session ? callMiddleware(session, handler, this, args, { isDelegate: false }) : handler.apply(this, args);
   };
@@ -151,8 +153,7 @@ function trackListener(findSession, event, listener) {
     const session = findSession(args[0]);
     if (!session[isActive] && !CLEANUP_EVENTS.includes(event)) return;
     const result = listener.apply(this, args);
-    if (isPromise(result))
-      session.track(result).catch((error) => session.signal.aborted || session[reportError](error));
+    if (isPromise(result)) session.track(result).catch((error) => session[termination] || session[reportError](error));
   };
 }
 
@@ -160,7 +161,7 @@ function trackListener(findSession, event, listener) {
 // EventEmitter.
 function trackSocket(session, socket, methods) {
   const wrap = (event, listener) => trackListener(() => session, event, listener);
-  sessions.set(socket, session);
+  socket[SESSION] = session;
   wrapListeners(socket, wrap);
   wrapArguments(socket, methods, (listener, [event]) => wrap(event, listener));
 }
@@ -173,11 +174,11 @@ export function trackWebSockets(server) {
   wrapListeners(server, (event, listener) => event === "connection" && trackListener(sessionOf, event, listener));
   const handleUpgrade = server.handleUpgrade;
   server.handleUpgrade = (request, socket, head, onUpgraded) => {
-    const session = sessions.get(request);
-    if (!session) {
+    if (!hasSession(request)) {
       console.error(new Error(NO_SESSION));
       return void socket.destroy();
     }
+    const session = sessionOf(request);
     session.markFinished();
     handleUpgrade.call(server, request, socket, head, (webSocket, ...args) => {
       trackUntilClosed(session, webSocket);
@@ -191,7 +192,7 @@ export function trackWebSockets(server) {
 export function trackSocketIo(io) {
   if (!io.engine?.use) throw new TypeError("trackSocketIo requires Socket.IO 4.6 or later, attached to an HTTP server");
   io.engine.use((request, response, next) => {
-    const session = sessions.get(request);
+    const session = hasSession(request) ? sessionOf(request) : undefined;
     session?.markFinished();
     if (!session) console.error(new Error(NO_SESSION));
     next(session ? undefined : new Error(NO_SESSION));
@@ -199,7 +200,7 @@ export function trackSocketIo(io) {
   // With long polling, a connection consists of many requests. The session of the first request covers its listeners.
   io.engine.prependListener("connection", (connection) => {
     const session = sessionOf(connection.request);
-    sessions.set(connection, session);
+    connection[SESSION] = session;
     if (!session[isActive]) return connection.close(true);
     trackUntilClosed(session, connection);
     session.signal.addEventListener("abort", () => connection.close(true));
@@ -211,8 +212,8 @@ export function trackSocketIo(io) {
 
 function trackNamespace(namespace) {
   const findSession = (socket) => {
-    if (!sessions.has(socket)) trackSocket(sessionOf(socket.conn), socket, ["use", "onAny", "prependAny", "offAny"]);
-    return sessions.get(socket);
+    if (!socket[SESSION]) trackSocket(sessionOf(socket.conn), socket, ["use", "onAny", "prependAny", "offAny"]);
+    return socket[SESSION];
   };
   const isConnection = (event) => event === "connect" || event === "connection";
   wrapListeners(namespace, (event, listener) => isConnection(event) && trackListener(findSession, event, listener));

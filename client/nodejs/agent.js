@@ -1,25 +1,31 @@
 // The client of the agent's session protocol. A run is one registration of the program, and lasts until its event
 // stream cannot be resumed.
-import { createHash } from "node:crypto";
-import dgram from "node:dgram";
-import { once } from "node:events";
 import http from "node:http";
 import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Session, UnavailableError, createDenial, hasFailed, reportError, terminate } from "./session.js";
+import { Pool } from "./pool.js";
+import {
+  Session,
+  UnavailableError,
+  admit,
+  createDenial,
+  hasFailed,
+  reportError,
+  terminate,
+  termination,
+  warn,
+} from "./session.js";
+import { WorkerMonitor, reserveName } from "./workers.js";
 
 const DEFAULT_ADDRESS = "unix:/run/lapse-agent/http.sock"; // Any local account could take a port while the agent is stopped.
 const CONNECT_REMEDY = "start the agent, or set LAPSE_AGENT or the option address to its address";
 const SILENCE_TIMEOUT_MS = 5000; // The agent sends a keepalive twice a second.
-const REQUEST_TIMEOUT_MS = 15000; // A check can wait for the cluster, if its grant has a use limit.
-const IDLE_TIMEOUT_MS = 5000; // Shorter than the agent's, so that the agent never closes a pooled connection.
 const RETRY_INTERVAL_MS = 200;
-const POOL_SIZE = 32;
+const CONFLICT_RETRIES = 25; // The agent needs about a second to detect the closed stream of an exited process.
 const BATCH_SIZE = 200; // This many session names fit into the 16 KiB that the agent accepts.
 const BATCH_DELAY_MS = 25; // Maximum time for which confirmations are collected. A termination sends them immediately.
 const ADDRESS_LENGTH_MAX = 45;
-const LOCK_PORT = 7480; // A UDP port, on which no data is exchanged.
 
 // The errors of a connection to an agent that does not listen. That agent has exited, and has thereby lost the run.
 const EXITED_CODES = new Set(["ECONNREFUSED", "ENOENT"]);
@@ -34,13 +40,13 @@ export async function connect({
   const onError = (error) => void (async () => report(error))().catch(console.error);
   if (!program) throw new TypeError("the option program is required");
   const target = parseAddress(address);
-  const lock = await reserveName(program, address, signal, onError);
+  const { name, lock } = await reserveName(address, program);
   let agent;
   try {
     await new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       signal?.addEventListener("abort", () => reject(signal.reason), { once: true });
-      agent = new Agent({ program, target, lock, onError, onRegistered: resolve });
+      agent = new Agent({ program: name, address, target, lock, onError, onRegistered: resolve });
     });
   } catch (error) {
     await (agent ?? lock).close();
@@ -56,30 +62,10 @@ function parseAddress(address) {
   return { host, port };
 }
 
-// Registration confirms that the previous process has no connections. To prove that, bind a loopback address that is
-// derived from the program's name. Wait while the previous process holds that address.
-async function reserveName(program, agentAddress, signal, onError) {
-  const hash = createHash("sha256").update(`${agentAddress} ${program}`).digest();
-  const address = `127.${hash[0] & 0x7f}.${hash[1]}.${hash[2] | 1}`;
-  for (let isFirst = true; ; isFirst = false) {
-    const lock = dgram.createSocket("udp4").bind({ address, port: LOCK_PORT, exclusive: true });
-    try {
-      await once(lock, "listening");
-      return lock;
-    } catch (cause) {
-      lock.close();
-      if (cause.code !== "EADDRINUSE" || signal?.aborted)
-        throw new Error(`cannot reserve the program name "${program}": ${cause.message}`, { cause });
-    }
-    if (isFirst) onError(new UnavailableError(`waiting for another process to release the program name "${program}"`));
-    await sleep(RETRY_INTERVAL_MS);
-  }
-}
-
 async function readBody(response) {
   let body = "";
   for await (const chunk of response.setEncoding("utf8")) body += chunk;
-  return body.trim();
+  return body;
 }
 
 // Returns the message in the body of an error. The error for malformed HTTP is not JSON.
@@ -87,8 +73,14 @@ function errorMessage(body) {
   try {
     return JSON.parse(body).message ?? body;
   } catch {
-    return body;
+    return body.trim();
   }
+}
+
+function parseDecision({ status, body }) {
+  if (status === 400 || status === 413) return { reason: "BAD_REQUEST", detail: errorMessage(body) };
+  if (status !== 200) throw new Error(`status ${status}: ${errorMessage(body)}`);
+  return JSON.parse(body);
 }
 
 // The event stream of one run. It passes each event to `onEvent`, and resumes whenever its connection breaks.
@@ -157,45 +149,64 @@ class EventStream {
   }
 }
 
+function streamPath(parameter, name) {
+  return `/v1/connections?version=2&${parameter}=${encodeURIComponent(name)}`;
+}
+
+// Starts and closes a run under the name of a worker that has exited, which confirms that its connections are closed.
+async function confirmExit(target, name, signal) {
+  for (let retries = 0; ; retries++) {
+    signal.throwIfAborted();
+    const greeting = Promise.withResolvers();
+    const stream = new EventStream({ ...target, path: streamPath("program", name), signal }, () => greeting.resolve());
+    const error = await Promise.race([greeting.promise, stream.lost]);
+    stream.close();
+    if (!error) return;
+    if (error.status !== 409 || retries === CONFLICT_RETRIES) throw error;
+    await sleep(RETRY_INTERVAL_MS);
+  }
+}
+
 // The program's sessions. A session whose handler does not finish outlives its run.
 class Registry {
   id; // The ID of the current run, or undefined between two runs.
   sessions = new Map(); // The sessions that are open or whose confirmation is in progress, by name.
   #earlier; // While the run is draining, the names of the sessions of earlier runs.
   #drainedReport;
-  #target;
-  #onError;
+  #owner; // The callbacks of all sessions.
   #sequence = 0;
   #onConfirmed;
   #closed = []; // The names of the closed sessions that are not in a batch yet.
   #batchTimer;
   #isFlushing = false;
   // Each kind of request has its own pool, so that a confirmation never waits behind a slow check.
-  #checks = new http.Agent({ keepAlive: true, maxSockets: POOL_SIZE, timeout: IDLE_TIMEOUT_MS });
-  #confirmations = new http.Agent({ keepAlive: true, maxSockets: POOL_SIZE, timeout: IDLE_TIMEOUT_MS });
+  #checks;
+  #confirmations;
 
   constructor({ target, onError }) {
-    this.#target = target;
-    this.#onError = onError;
+    this.#checks = new Pool(target);
+    this.#confirmations = new Pool(target);
+    this.#owner = {
+      onError,
+      onRecord: (name) => this.#record(name),
+      onFail: () => this.#notifyIfSettled(),
+      onConfirm: (name, isTerminated) => {
+        this.queueConfirmation(name);
+        if (isTerminated) this.flush();
+      },
+    };
   }
 
   async begin(access) {
-    const address = isIP(access.address) ? access.address.slice(0, ADDRESS_LENGTH_MAX) : "";
-    const name = `${address} #${++this.#sequence}`.trim();
-    const session = new Session({
-      onRecord: () => this.#record(name),
-      onError: this.#onError,
-      onFail: () => this.#notifyIfSettled(),
-      onConfirm: () => {
-        this.queueConfirmation(name);
-        if (session.signal.aborted) this.flush();
-      },
-    });
+    const address = isIP(access.address) ? `${access.address.slice(0, ADDRESS_LENGTH_MAX)} ` : "";
+    const name = `${address}#${++this.#sequence}`;
+    const session = new Session(this.#owner, name);
     // Register the session first, because its termination can arrive before the response to the check.
     this.sessions.set(name, session);
     let decision;
     try {
-      decision = await this.#check({ ...access, program: this.id, connection: name });
+      const message = Object.assign({}, access, { program: this.id, connection: name });
+      decision = parseDecision(await this.#checks.post("/v1/check", message));
     } catch (cause) {
       session.close();
       throw new UnavailableError(`the check failed: ${cause.message}`, { cause });
@@ -204,11 +215,12 @@ class Registry {
       this.#remove(name);
       throw createDenial(decision);
     }
-    if (session.signal.aborted) {
+    if (session[termination]) {
       session.close();
-      throw createDenial(session.signal.reason);
+      throw createDenial(session[termination]);
     }
-    return Object.assign(session, { subject: decision.subject, grant: decision.grant });
+    session[admit](decision);
+    return session;
   }
 
   // Schedules the report that a session is closed.
@@ -251,8 +263,8 @@ class Registry {
 
   disconnect() {
     this.id = this.#earlier = undefined;
-    this.#checks.destroy();
-    this.#confirmations.destroy();
+    this.#checks.disconnect();
+    this.#confirmations.disconnect();
   }
 
   // Reports that an array of sessions is closed. Between two runs, the sessions are only removed. The
@@ -274,13 +286,13 @@ class Registry {
 
   // Returns true if the agent has accepted the report.
   async #report(message) {
-    const response = await this.#post(this.#confirmations, "/v1/connections", message).catch(() => {});
+    const response = await this.#confirmations.post("/v1/connections", message).catch(() => {});
     return response?.status === 200;
   }
 
   async #record(name) {
     try {
-      const { status, body } = await this.#post(this.#checks, "/v1/connections", { program: this.id, record: name });
+      const { status, body } = await this.#checks.post("/v1/connections", { program: this.id, record: name });
       if (status !== 200) throw new Error(`status ${status}: ${errorMessage(body)}`);
     } catch (cause) {
       throw new UnavailableError(`cannot record the session: ${cause.message}`, { cause });
@@ -299,59 +311,28 @@ class Registry {
     for (const session of this.sessions.values()) if (!session[hasFailed]) return;
     this.#onConfirmed();
   }
-
-  async #check(message) {
-    const { status, body } = await this.#post(this.#checks, "/v1/check", message);
-    if (status === 400 || status === 413) return { reason: "BAD_REQUEST", detail: errorMessage(body) };
-    if (status !== 200) throw new Error(`status ${status}: ${errorMessage(body)}`);
-    return JSON.parse(body);
-  }
-
-  #post(agent, path, message) {
-    let timer, immediate;
-    return new Promise((resolve, reject) => {
-      const body = JSON.stringify(message);
-      const request = http.request({
-        ...this.#target,
-        agent,
-        path,
-        method: "POST",
-        headers: { "Content-Type": "application/json" },
-      });
-      request.on("response", (response) =>
-        readBody(response).then((body) => resolve({ status: response.statusCode, body }), reject),
-      );
-      request.on("error", reject).end(body);
-      const onTimeout = () => {
-        reject(new Error(`no response within ${REQUEST_TIMEOUT_MS} ms`));
-        request.destroy();
-      };
-      // As for the event stream, a response that has arrived during synchronous work is read first.
-      timer = setTimeout(() => (immediate = setImmediate(onTimeout)), REQUEST_TIMEOUT_MS);
-    }).finally(() => {
-      clearTimeout(timer);
-      clearImmediate(immediate);
-    });
-  }
 }
 
 class Agent {
   #options;
   #registry;
+  #workers;
   #stream;
   #isClosing = false;
   #onClosing;
   #closed;
 
   constructor(options) {
+    const { address, target, onError } = options;
     this.#options = options;
+    this.#workers = new WorkerMonitor(address, (name, signal) => confirmExit(target, name, signal), onError);
     this.#registry = new Registry(options);
     this.#closed = this.#maintainRegistration();
   }
 
-  async begin(access) {
+  begin(access) {
     if (!this.#registry.id || !this.#stream.isOpen || this.#isClosing)
-      throw new UnavailableError("the program is not connected to the agent");
+      return Promise.reject(new UnavailableError("the program is not connected to the agent"));
     return this.#registry.begin(access);
   }
 
@@ -374,10 +355,9 @@ class Agent {
       reported = error?.message;
       if (!this.#isClosing) await sleep(RETRY_INTERVAL_MS);
     }
-    await this.#registry.waitConfirmed();
+    await Promise.all([this.#registry.waitConfirmed(), this.#workers.stop()]);
     // A failed session keeps the name reserved, because another process's registration would confirm it.
-    if (this.#registry.sessions.size > 0) this.#options.lock.unref();
-    else await once(this.#options.lock.close(), "close");
+    if (this.#registry.sessions.size === 0) this.#options.lock.close();
   }
 
   // Registers the program, and resolves once the run is over. An ordinary registration confirms all earlier sessions.
@@ -386,7 +366,7 @@ class Agent {
     const { program, target } = this.#options;
     const registry = this.#registry;
     const isDraining = registry.sessions.size > 0;
-    const path = `/v1/connections?version=2&${isDraining ? "draining" : "program"}=${encodeURIComponent(program)}`;
+    const path = streamPath(isDraining ? "draining" : "program", program);
     const stream = new EventStream({ ...target, path }, (event) => this.#dispatchEvent(event, isDraining));
     this.#stream = stream;
     const error = await Promise.race([stream.lost, new Promise((resolve) => (this.#onClosing = resolve))]);
@@ -399,13 +379,15 @@ class Agent {
     if (error) this[reportError](new UnavailableError(`lost the agent; denying access meanwhile: ${error.message}`));
   }
 
-  // Starts the run at its first greeting, and terminates each session that a later event names.
+  // Starts the run at its first greeting, and warns or terminates each session that a later event names.
   #dispatchEvent(event, isDraining) {
     const registry = this.#registry;
     if (event.program) {
       if (event.program !== registry.id) registry.startRun(event, isDraining);
+      this.#workers.watch(event.workers ?? []);
       return this.#options.onRegistered();
     }
+    for (const name of event.expiring ?? []) registry.sessions.get(name)?.[warn](event);
     for (const name of event.connections) {
       if (registry.sessions.has(name)) registry.sessions.get(name)[terminate](event.reason, event.detail);
       else registry.queueConfirmation(name); // The response to the check, or the confirmation, was lost.

@@ -1,16 +1,28 @@
 // Calls the application's handlers inside a session, and collects the evidence that they have finished.
 import { isPromise } from "node:util/types";
 
-import { beginHandler, isActive } from "./session.js";
+import { PublicSession, beginHandler, isActive } from "./session.js";
 
 export const NO_SESSION = "the request has no Lapse session; call protectServer for the HTTP server that received it";
 
-// The session of each request, and of each socket of ws and Socket.IO.
-export const sessions = new WeakMap();
+// The key of the session in each request, and in each socket of ws and Socket.IO. A WeakMap would be much slower.
+export const SESSION = Symbol("lapse.session");
+
+// Returns the Session or the PublicSession of a request or socket. Fastify wraps the request.
+export function requireSession(object) {
+  const session = object.raw?.[SESSION] ?? object[SESSION];
+  if (!session) throw new Error(NO_SESSION);
+  return session;
+}
+
+export function hasSession(object) {
+  const session = object.raw?.[SESSION] ?? object[SESSION];
+  return session !== undefined && !(session instanceof PublicSession);
+}
 
 export function sessionOf(object) {
-  const session = sessions.get(object.raw) ?? sessions.get(object); // Fastify wraps the request.
-  if (!session) throw new Error(NO_SESSION);
+  const session = requireSession(object);
+  if (session instanceof PublicSession) throw new Error("the request has no Lapse session, because its path is public");
   return session;
 }
 
@@ -36,23 +48,37 @@ export function callNextHandler(session, call) {
   return session[isActive] ? call() : session[beginHandler](true)();
 }
 
+const END = Symbol("end");
+const ON_END = Symbol("onEnd");
+
+function observeCall(response, method) {
+  return function (...args) {
+    for (const onEnd of response[ON_END]) onEnd();
+    return method.apply(this, args);
+  };
+}
+
+// Middleware such as compression replaces the method `end`, and does not call the original if the client has
+// disconnected. All responses share these accessors, because V8 would otherwise store each one as a slow dictionary.
+const OBSERVED_END = {
+  configurable: true,
+  get() {
+    return this[END];
+  },
+  set(method) {
+    this[END] = observeCall(this, method);
+  },
+};
+
 // Calls `onEnd` when the application ends or destroys the response or pipes a stream into it, even if the client has
-// disconnected. Node.js itself calls neither method.
+// disconnected. Node.js itself calls neither method. `onEnd` can be called several times.
 export function observeEnd(response, onEnd) {
-  const observe = (method) =>
-    function (...args) {
-      onEnd();
-      return method.apply(this, args);
-    };
-  // Middleware such as compression replaces the method, and does not call the original if the client has disconnected.
-  let end = observe(response.end);
-  Object.defineProperty(response, "end", {
-    configurable: true,
-    get: () => end,
-    set: (value) => (end = observe(value)),
-  });
-  response.destroy = observe(response.destroy);
-  response.once("pipe", onEnd);
+  response.on("pipe", onEnd);
+  if (response[ON_END]) return void response[ON_END].push(onEnd);
+  response[ON_END] = [onEnd];
+  response[END] = observeCall(response, response.end);
+  Object.defineProperty(response, "end", OBSERVED_END);
+  response.destroy = observeCall(response, response.destroy);
 }
 
 // Replaces each present and future listener of an emitter with `wrap(event, listener)`, unless that returns a false

@@ -3,13 +3,14 @@ import type { Socket } from "node:net";
 
 export interface ConnectOptions {
   /**
-   * The program's name. It must be unique among the processes that use the agent, and must stay the same across
-   * restarts, because a restart confirms that the connections of the previous process are closed.
+   * The program's name. It must stay the same across restarts, because a restart confirms that the connections of the
+   * previous process are closed. If other processes on this host use the name, this one registers under the first free
+   * name of `NAME.worker-2`, `NAME.worker-3` and so on. The name and that suffix may have 64 characters together.
    */
   program: string;
   /** `http://HOST:PORT` or `unix:/PATH`. The default is `$LAPSE_AGENT`, or else `unix:/run/lapse-agent/http.sock`. */
   address?: string;
-  /** Aborts the wait for the first registration, which includes the wait for another process to release the name. */
+  /** Aborts the wait for the first registration. */
   signal?: AbortSignal;
   /** Receives problems with the agent, and the errors of handlers. The default is `console.error`. */
   onError?: (error: Error) => void;
@@ -58,6 +59,17 @@ export interface Session {
   /** Is aborted with a TerminatedError when the session is terminated. */
   readonly signal: AbortSignal;
   /**
+   * When the grant or its token expires, according to the check or the latest warning. An approved extension continues
+   * the session beyond that time. It is undefined with an agent of release 1.0.0-rc.4 or earlier.
+   */
+  readonly deadline: Date | undefined;
+  /**
+   * Calls the listener five minutes and one minute before access expires, unless an extension will continue the
+   * session. A session gets no warning that was due before its check. A listener that is added after a warning receives
+   * the latest one. The session stays open until the listener's promise has settled. Its errors go to `onError`.
+   */
+  onExpiring(listener: (warning: ExpiryWarning) => unknown): void;
+  /**
    * Adds a socket that is reset when the session is terminated, and returns it. A reset discards the kernel's send
    * buffer. The session stays open until that buffer has been sent or discarded, also if the program has closed the
    * socket.
@@ -80,6 +92,21 @@ export interface Session {
   close(): void;
 }
 
+export interface ExpiryWarning {
+  /** The time at which access expires. */
+  readonly deadline: Date;
+  /** The time until then, in milliseconds. It does not depend on this host's clock. */
+  readonly remainingMs: number;
+}
+
+export interface ProtectOptions {
+  /**
+   * Paths whose requests are not checked and have no session, such as `["/healthz"]`. Each is compared exactly with the
+   * request's raw path, without its query. Upgrades are always checked.
+   */
+  public?: readonly string[];
+}
+
 type Describe<T> = Access | ((client: T) => Access | Promise<Access>);
 
 /**
@@ -97,13 +124,21 @@ type Describe<T> = Access | ((client: T) => Access | Promise<Access>);
  *
  * The pipelined requests of a connection are checked one at a time. If 1,024 are waiting, further ones receive 503.
  */
-export function protectServer<T extends Server>(agent: Agent, access: Describe<IncomingMessage>, server: T): T;
+export function protectServer<T extends Server>(
+  agent: Agent,
+  access: Describe<IncomingMessage>,
+  server: T,
+  options?: ProtectOptions,
+): T;
 
 /**
  * Returns the session of a request, or of a socket of ws or Socket.IO whose server has an adapter.
  * Throws if the object has no session.
  */
 export function sessionOf(requestOrSocket: object): Session;
+
+/** Returns true if `sessionOf` would return a session. It returns false for a request to a public path. */
+export function hasSession(requestOrSocket: object): boolean;
 
 /**
  * Tracks the handlers and middleware of an Express 4 or 5 application, including its routers and mounted applications.

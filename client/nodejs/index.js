@@ -2,6 +2,6 @@
 // the API.
 export { trackExpress, trackFastify, trackSocketIo, trackWebSockets } from "./adapters.js";
 export { connect } from "./agent.js";
-export { sessionOf } from "./handlers.js";
+export { hasSession, sessionOf } from "./handlers.js";
 export { protectConnections, protectServer } from "./listeners.js";
 export { DeniedError, TerminatedError, UnavailableError } from "./session.js";

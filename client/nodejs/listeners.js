@@ -4,15 +4,17 @@ import https from "node:https";
 
 import { isExpressApplication, trackExpress } from "./adapters.js";
 import { Exchange, denialOf, encodeDenial } from "./exchange.js";
-import { callHandler, callNextHandler, observeEnd, sessions, wrapListeners } from "./handlers.js";
+import { SESSION, callHandler, callNextHandler, hasSession, observeEnd, wrapListeners } from "./handlers.js";
 import {
   DeniedError,
+  PublicSession,
   UnavailableError,
   createDenial,
   exchange,
   hasUnfinishedHandler,
   reportError,
   resetSockets,
+  termination,
 } from "./session.js";
 
 const UNFINISHED_WARNING_MS = 10000; // Time from the close of a connection until an unfinished handler is reported.
@@ -28,9 +30,12 @@ const SERVE_BY_EVENT = new Map([
   ["connect", serveUpgrade],
 ]);
 
-export function protectServer(agent, access, server) {
+export function protectServer(agent, access, server, { public: paths = [] } = {}) {
   if (!(server instanceof http.Server || server instanceof https.Server))
     throw new TypeError("protectServer requires a server of node:http or node:https");
+  if (!Array.isArray(paths) || !paths.every((path) => typeof path === "string" && /^\/[^?]*$/.test(path)))
+    throw new TypeError('the option public must be an array of paths without a query, such as ["/healthz"]');
+  const publicPaths = new Set(paths);
   wrapListeners(server, (event, listener) => {
     if (event === "request" && isExpressApplication(listener)) trackExpress(listener);
     return SERVE_BY_EVENT.has(event) && trackServerListener(listener);
@@ -39,17 +44,21 @@ export function protectServer(agent, access, server) {
   server.listeners = server.rawListeners;
   // Every listener receives its events through this method, regardless of when and how it was added.
   const emit = server.emit;
-  const admitted = new WeakSet();
+  const isAdmitted = Symbol("lapse.isAdmitted");
   server.emit = (event, ...args) => {
-    if (!SERVE_BY_EVENT.has(event)) return emit.call(server, event, ...args);
+    const serveEvent = SERVE_BY_EVENT.get(event);
+    if (!serveEvent) return emit.call(server, event, ...args);
     const [request] = args;
     const dispatch = () => {
-      admitted.add(request);
+      request[isAdmitted] = hasSession(request);
       return emit.call(server, event, ...args);
     };
     // A listener can emit its request again, as is usual for "checkContinue". A second check would lack the token.
-    if (admitted.has(request)) callNextHandler(sessions.get(request), dispatch);
-    else SERVE_BY_EVENT.get(event)(agent, access, dispatch, ...args);
+    if (request[isAdmitted]) callNextHandler(request[SESSION], dispatch);
+    // An upgrade is never public, because a WebSocket server accepts every path by default.
+    else if (serveEvent === serveRequest && publicPaths.size > 0 && publicPaths.has(pathOf(request)))
+      servePublic(agent, dispatch, ...args);
+    else serveEvent(agent, access, dispatch, ...args);
     return true;
   };
   return server;
@@ -68,7 +77,7 @@ let listenerDepth = 0; // The number of server listeners on the call stack.
 
 function trackServerListener(listener) {
   return function (request, ...args) {
-    const session = sessions.get(request);
+    const session = request[SESSION];
     try {
       const isDelegate = listenerDepth++ > 0;
       const call = () => listener.call(this, request, ...args);
@@ -80,8 +89,25 @@ function trackServerListener(listener) {
 }
 
 function failHandler(session, socket, error) {
-  if (!socket.destroyed && !session.signal.aborted) session[reportError](error);
+  if (!socket.destroyed && !session[termination]) session[reportError](error);
   session[exchange].fail();
+}
+
+function pathOf({ url }) {
+  const query = url.indexOf("?");
+  return query < 0 ? url : url.slice(0, query);
+}
+
+function servePublic(agent, dispatch, request, response) {
+  removeToken(request);
+  if (request[SESSION]) return void dispatch(); // A listener or another call of protectServer has emitted it again.
+  const session = (request[SESSION] = new PublicSession({ onError: (error) => agent[reportError](error) }));
+  session[exchange] = new Exchange(request.socket, request, response);
+  try {
+    dispatch();
+  } catch (error) {
+    failHandler(session, request.socket, error);
+  }
 }
 
 function serveRequest(agent, access, dispatch, request, response) {
@@ -122,21 +148,35 @@ function observeRejection(socket, onRejected) {
 // A socket's error also closes it. Without a listener, the error would terminate the process.
 function ignore() {}
 
-async function describeClient(access, client, socket) {
+function describeClient(access, client, socket) {
   const address = socket.remoteAddress;
   // An unauthorized socket can have a certificate that no trusted CA has signed. So can an authorized socket whose
   // client has started a renegotiation. Node.js has no public way to detect that, but counts renegotiations in the
   // field "handshakes".
   const isVerified = socket.authorized && socket._handle?.handshakes === 0;
   const certificate = isVerified ? socket.getPeerX509Certificate()?.toString() : undefined;
-  return { address, certificate, ...(typeof access === "function" ? await access(client) : access) };
+  const complete = (described) => Object.assign({ address, certificate }, described);
+  return whenReady(typeof access === "function" ? access(client) : access, complete);
 }
 
-async function describeRequest(access, request) {
-  const described = await describeClient(access, request, request.socket);
-  const [, token] = /^Bearer +(lps_\S*)$/i.exec(request.headers.authorization ?? "") ?? [];
-  if (token) delete request.headers.authorization;
-  return described.subject || described.token ? described : { ...described, token };
+// Returns `use(value)`, or a promise of that result if the value is a promise. Most checks need no such wait.
+function whenReady(value, use) {
+  return typeof value?.then === "function" ? Promise.resolve(value).then(use) : use(value);
+}
+
+// Removes a Lapse token from a request's headers, and returns it.
+function removeToken({ headers }) {
+  const token = /^Bearer +(lps_\S*)$/i.exec(headers.authorization ?? "")?.[1];
+  if (token) delete headers.authorization;
+  return token;
+}
+
+function describeRequest(access, request) {
+  return whenReady(describeClient(access, request, request.socket), (described) => {
+    const token = removeToken(request);
+    if (!described.subject && !described.token) described.token = token;
+    return described;
+  });
 }
 
 // Denies tunnels such as h2c, because the requests inside them would not be checked.
@@ -156,20 +196,25 @@ function waitClosed(session, socket, request, response) {
       if (response && !response.writableEnded) session[resetSockets]();
       resolve();
     };
-    socket.prependOnceListener("close", onSocketClose);
+    socket.prependListener("close", onSocketClose);
     if (!response) return;
-    const waitMessage = (message) => message.destroyed || new Promise((resolve) => message.on("close", resolve));
-    Promise.all([request, response].map(waitMessage)).then(() => {
+    let open = 2;
+    const onMessageClose = () => {
+      if (--open > 0) return;
       socket.off("close", onSocketClose);
       resolve();
-    });
+    };
+    if (request.destroyed) onMessageClose();
+    else request.once("close", onMessageClose);
+    if (response.destroyed) onMessageClose();
+    else response.once("close", onMessageClose);
   });
 }
 
 function warnIfUnfinished(session, request) {
   if (!session[hasUnfinishedHandler]) return;
   const message =
-    `the handler of ${request.method} ${request.url.split("?")[0]} has not finished, so its session is still open ` +
+    `the handler of ${request.method} ${pathOf(request)} has not finished, so its session is still open ` +
     `${UNFINISHED_WARNING_MS} ms after its connection closed; return a promise, end the response, or use an adapter`;
   const warn = () => session[hasUnfinishedHandler] && session[reportError](new Error(message));
   setTimeout(warn, UNFINISHED_WARNING_MS).unref();
@@ -192,10 +237,12 @@ function queueCheck(socket, check) {
 async function serve(agent, socket, { request, response, describe, handle, deny }) {
   let session;
   try {
-    session = await queueCheck(socket, async () => (socket.destroyed ? undefined : agent.begin(await describe())));
+    session = await queueCheck(socket, async () =>
+      socket.destroyed ? undefined : await whenReady(describe(), (access) => agent.begin(access)),
+    );
     if (!session) return;
     if (!response) await session.record(); // The session is a whole connection, not a request.
-    if (session.signal.aborted) throw createDenial(session.signal.reason);
+    if (session[termination]) throw createDenial(session[termination]);
   } catch (error) {
     session?.close();
     const denial = denialOf(error);
@@ -204,7 +251,7 @@ async function serve(agent, socket, { request, response, describe, handle, deny 
   }
   if (!socket.destroyed) {
     session[exchange] = new Exchange(socket, request, response);
-    if (request) sessions.set(request, session);
+    if (request) request[SESSION] = session;
     const closed = waitClosed(session, socket, request, response);
     try {
       await handle(session);

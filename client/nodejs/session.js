@@ -52,6 +52,9 @@ export function reset(socket) {
 
 // The keys of the members of Session that are private to the package.
 export const terminate = Symbol("terminate");
+export const termination = Symbol("termination");
+export const admit = Symbol("admit");
+export const warn = Symbol("warn");
 export const exchange = Symbol("exchange");
 export const resetSockets = Symbol("resetSockets");
 export const isActive = Symbol("isActive");
@@ -90,46 +93,89 @@ export class Session {
   grant;
   [exchange]; // The session's use of a client's connection, if the package serves that connection.
   [hasFailed] = false; // An exception has interrupted the termination, so the session is never confirmed.
-  #controller = new AbortController();
-  #sockets = new Map(); // For each attached socket, the number of its first bytes for which the session need not wait.
+  [termination]; // The TerminatedError, once the session has been terminated.
+  #owner;
+  #name;
+  #controller; // Most handlers never read the signal, and creating it is expensive.
+  #sockets; // For each attached socket, the number of its first bytes for which the session need not wait.
   #promises = 0; // The number of tracked promises that are pending.
-  #handlers = new Set(); // The handlers that have been called and have given no evidence that they have finished.
+  #handlers = []; // The handlers that have been called and have given no evidence that they have finished.
   #isMarkedFinished = false;
   #isClosed = false;
-  #onRecord;
-  #onConfirm; // Undefined once the session is confirmed.
-  #onFail;
+  #isConfirmed = false;
+  #deadlineMs;
+  #warning; // The deadline of the latest warning, in the time of `performance.now`.
+  #warningListeners;
 
-  constructor({ onRecord, onConfirm, onFail, onError }) {
-    containListeners(this.signal, (error) => this.#fail(error));
-    this.#onFail = onFail;
-    this.#onRecord = onRecord;
-    this.#onConfirm = onConfirm;
-    this[reportError] = onError;
+  // `owner` has the callbacks onRecord, onConfirm, onFail and onError. The first two receive `name`.
+  constructor(owner, name) {
+    this.#owner = owner;
+    this.#name = name;
   }
 
   get signal() {
+    if (!this.#controller) {
+      this.#controller = new AbortController();
+      containListeners(this.#controller.signal, (error) => this.#fail(error));
+      if (this[termination]) this.#controller.abort(this[termination]);
+    }
     return this.#controller.signal;
+  }
+
+  get deadline() {
+    return this.#deadlineMs === undefined ? undefined : new Date(this.#deadlineMs);
   }
 
   // True while new work may start in the session.
   get [isActive]() {
-    return !this.signal.aborted && this.#onConfirm !== undefined;
+    return !this[termination] && !this.#isConfirmed;
   }
 
   get [hasUnfinishedHandler]() {
-    return this.#handlers.size > 0 && !this.#isMarkedFinished;
+    return this.#handlers.length > 0 && !this.#isMarkedFinished;
+  }
+
+  [admit](decision) {
+    this.subject = decision.subject;
+    this.grant = decision.grant;
+    this.#deadlineMs ??= decision.deadline_ms; // A warning can arrive before the response to the check.
+  }
+
+  [reportError](error) {
+    this.#owner.onError(error);
+  }
+
+  onExpiring(listener) {
+    if (typeof listener !== "function") throw new TypeError("onExpiring requires a function");
+    (this.#warningListeners ??= []).push(listener);
+    if (this.#warning !== undefined) this.#deliverWarning(listener);
+  }
+
+  [warn](event) {
+    this.#deadlineMs = event.deadline_ms;
+    this.#warning = performance.now() + event.remaining_ms;
+    for (const listener of this.#warningListeners ?? []) this.#deliverWarning(listener);
+  }
+
+  // The listener runs outside the reader of the event stream, and counts as work of the session.
+  #deliverWarning(listener) {
+    const call = () => {
+      const remainingMs = Math.round(this.#warning - performance.now());
+      if (this[isActive] && remainingMs > 0) return listener({ deadline: this.deadline, remainingMs });
+    };
+    this.track(Promise.resolve().then(call)).catch((error) => this[termination] || this[reportError](error));
   }
 
   attach(socket) {
     upstreamOf(socket);
-    if (this.#onConfirm && !this.#sockets.has(socket)) this.#sockets.set(socket, socket.bytesWritten);
+    this.#sockets ??= new Map();
+    if (!this.#isConfirmed && !this.#sockets.has(socket)) this.#sockets.set(socket, socket.bytesWritten);
     if (!this[isActive]) this.#discard(socket);
     return socket;
   }
 
   record() {
-    return this.#onRecord();
+    return this.#owner.onRecord(this.#name);
   }
 
   track(promise) {
@@ -149,10 +195,13 @@ export class Session {
   // earlier handlers have passed the request to this handler, and count as finished.
   [beginHandler](isDelegate) {
     const finish = () => {
-      if (this.#handlers.delete(finish)) this.#confirmSoon();
+      const index = this.#handlers.indexOf(finish);
+      if (index < 0) return;
+      this.#handlers.splice(index, 1);
+      this.#confirmSoon();
     };
-    if (isDelegate) this.#handlers.clear();
-    this.#handlers.add(finish);
+    if (isDelegate || this.#handlers.length === 0) this.#handlers = [finish];
+    else this.#handlers.push(finish);
     return finish;
   }
 
@@ -162,15 +211,16 @@ export class Session {
   }
 
   [resetSockets]() {
-    for (const socket of this.#sockets.keys()) this.#discard(socket);
+    for (const socket of this.#sockets?.keys() ?? []) this.#discard(socket);
   }
 
   [terminate](reason, detail) {
-    if (!this.#onConfirm) return;
+    if (this.#isConfirmed) return;
     // Reset first. An aborted handler could close a socket normally, and the kernel would then send its buffer.
-    if (!this.signal.aborted) this.#contain(() => this[exchange]?.terminate(createDenial({ reason, detail })));
+    if (!this[termination]) this.#contain(() => this[exchange]?.terminate(createDenial({ reason, detail })));
     this[resetSockets]();
-    this.#controller.abort(new TerminatedError(reason, detail));
+    this[termination] ??= new TerminatedError(reason, detail);
+    this.#controller?.abort(this[termination]);
   }
 
   #discard(socket) {
@@ -190,7 +240,7 @@ export class Session {
   #fail(cause) {
     this[hasFailed] = true;
     this[reportError](new Error("cannot close a session; revocations fail until a restart", { cause }));
-    this.#onFail();
+    this.#owner.onFail();
   }
 
   // The delay lets a framework call its next handler, such as an error handler, inside the session.
@@ -199,15 +249,19 @@ export class Session {
   }
 
   #confirmIfIdle() {
-    if (this.#promises > 0 || this[hasUnfinishedHandler] || this[hasFailed]) return;
-    for (const [socket, earlierBytes] of this.#sockets) {
+    if (this.#isConfirmed || this.#promises > 0 || this[hasUnfinishedHandler] || this[hasFailed]) return;
+    for (const [socket, earlierBytes] of this.#sockets ?? []) {
       const upstream = upstreamOf(socket);
       if (upstream.mayHaveUnsent(earlierBytes))
         this.track(upstream.waitSent().then(() => this.#sockets.set(socket, socket.bytesWritten)));
     }
     if (this.#promises > 0) return;
-    this.#onConfirm?.();
-    this.#onConfirm = undefined;
-    this.#sockets.clear();
+    this.#isConfirmed = true;
+    this.#sockets?.clear();
+    this.#owner.onConfirm(this.#name, this[termination] !== undefined);
   }
 }
+
+// Takes the place of the session for a request to a public path, so that the adapters and the handling of errors apply
+// to that request. The agent does not know it, the program never receives it, and it is never closed.
+export class PublicSession extends Session {}

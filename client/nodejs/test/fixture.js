@@ -28,16 +28,15 @@ export async function eventually(condition) {
   while (!(await condition())) await sleep(50);
 }
 
-// Runs `body` with a registered program, and with an active grant of dev1 for a resource of its own.
-export async function withFixture(body, program = `node-${++sequence}`) {
-  const access = { subject: "user:dev1", resource: `web/${program}`, action: "read" };
+// Returns the ID of a new active grant of dev1.
+export async function createGrant(access, duration) {
   const request = [
     "--resource",
     access.resource,
     "--action",
     "read",
     "--duration",
-    "1h",
+    duration,
     "--reason",
     "test",
     "--output",
@@ -45,7 +44,15 @@ export async function withFixture(body, program = `node-${++sequence}`) {
   ];
   const { output: grant } = await lapse("dev1", "request", ...request);
   assert.equal((await lapse("oncall", "approve", grant)).code, 0);
-  const agent = await connect({ program });
+  return grant;
+}
+
+// Runs `body` with a registered program, and with an active grant of dev1 for a resource of its own.
+export async function withFixture(body, program = `node-${++sequence}`) {
+  const access = { subject: "user:dev1", resource: `web/${program}`, action: "read" };
+  const grant = await createGrant(access, "1h");
+  const errors = [];
+  const agent = await connect({ program, onError: (error) => (errors.push(error), console.error(error)) });
   const servers = [];
   const waitAllowed = (access) =>
     eventually(() =>
@@ -62,7 +69,7 @@ export async function withFixture(body, program = `node-${++sequence}`) {
   };
   await waitAllowed(access);
   try {
-    await body({ agent, program, access, grant, waitAllowed, revoke, listen });
+    await body({ agent, program, access, grant, errors, waitAllowed, revoke, listen });
   } finally {
     for (const server of servers) {
       server.close();

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { createReadStream, readFileSync } from "node:fs";
 import http from "node:http";
@@ -11,10 +12,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import tls from "node:tls";
 import { promisify } from "node:util";
 
-import { UnavailableError, connect, protectConnections, protectServer, sessionOf } from "@lapse/session";
+import { UnavailableError, connect, hasSession, protectConnections, protectServer, sessionOf } from "@lapse/session";
 
 import { isActive } from "../session.js";
-import { eventually, get, lapse, pkiFile, withFixture } from "./fixture.js";
+import { createGrant, eventually, get, lapse, pkiFile, withFixture } from "./fixture.js";
 
 const EXIT_EXPOSED = 5; // The exit code of `lapse revoke` if a session is still open.
 const REQUEST = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
@@ -211,6 +212,11 @@ test("only a verified certificate identifies the client", () =>
     assert.equal(await get(await serve(undefined), client), "401 access denied: NO_SUBJECT");
   }));
 
+function isLocked(name) {
+  const digest = createHash("sha256").update(`${process.env.LAPSE_AGENT}\n${name}`).digest("hex");
+  return readFileSync("/proc/self/net/unix", "utf8").includes(` @lapse-session/${digest.slice(0, 32)}\n`);
+}
+
 test("close keeps the program's name until its sessions are closed", () =>
   withFixture(async ({ agent, program, access, revoke }) => {
     const session = await agent.begin(access);
@@ -218,12 +224,15 @@ test("close keeps the program's name until its sessions are closed", () =>
     try {
       await eventually(() => session.signal.aborted);
       await assert.rejects(agent.begin(access), UnavailableError);
-      await assert.rejects(connect({ program, signal: AbortSignal.abort() }), /cannot reserve/);
-      await (await connect({ program: `${program}-other` })).close();
+      assert(isLocked(program));
+      const second = await connect({ program });
+      assert(isLocked(`${program}.worker-2`));
+      await second.close();
     } finally {
       session.close();
     }
     await closed;
+    assert(!isLocked(program) && !isLocked(`${program}.worker-2`));
     assert.equal(await revoke(), 0);
   }));
 
@@ -472,6 +481,81 @@ test("a pipelining connection has one check at a time, and a limited number of w
     const statuses = [...(await responses).matchAll(/HTTP\/1.1 (\d+)/g)].map(([, status]) => status);
     assert.equal(concurrentChecks, 1);
     assert.deepEqual(statuses, [...Array(1024).fill("401"), ...Array(6).fill("503")]);
+  }));
+
+test("only a request for exactly a public path is exempt, and it has no session and no token", () =>
+  withFixture(async ({ agent, access: { resource, action }, listen }) => {
+    const server = http.createServer(async (request, response) => {
+      if (request.url.endsWith("?session")) sessionOf(request);
+      if (request.url.endsWith("?rewrite")) server.emit("request", Object.assign(request, { url: "/admin" }), response);
+      else response.end(`${hasSession(request)} [${request.headers.authorization ?? ""}]`);
+    });
+    server.on("upgrade", async (request, socket) => socket.end("admitted"));
+    const port = await listen(protectServer(agent, { resource, action }, server, { public: ["/healthz"] }));
+    assert.equal(
+      await get(port, { path: "/healthz?full=1", headers: { Authorization: "Bearer lps_x" } }),
+      "200 false []",
+    );
+    assert.equal(await get(port, { path: "/healthz?session" }), "500 internal error");
+    const paths = "/ /healthz/ /healthz/../admin /healthz%2F //healthz /%68ealthz /HEALTHZ /healthz;x /healthz#x";
+    for (const path of [...paths.split(" "), "/admin?/healthz", "http://localhost/healthz", "/healthz?rewrite"])
+      assert.equal(await get(port, { path }), "401 access denied: NO_SUBJECT", path);
+    assert.match((await send(port, UPGRADE.replace("/", "/healthz")))[1], /^HTTP\/1.1 401 /);
+    await agent.close();
+    assert.equal(await get(port, { path: "/healthz" }), "200 false []");
+  }));
+
+test("invalid public paths are rejected", () => {
+  for (const paths of ["/healthz", ["healthz"], ["/healthz?full"], [/healthz/]])
+    assert.throws(() => protectServer({}, {}, http.createServer(), { public: paths }), /must be an array of paths/);
+});
+
+test("a signal that is first read after the termination is aborted", () =>
+  withFixture(async ({ agent, access, revoke }) => {
+    const session = await agent.begin(access);
+    const code = revoke();
+    await eventually(() => !session[isActive]);
+    session.close();
+    assert.equal(session.signal.reason.reason, "REVOKED");
+    assert.equal(await code, 0);
+  }));
+
+// Returns a session whose warning of the last minute is still to come.
+async function beginBeforeWarning({ agent, access, waitAllowed }, leadSeconds = 2) {
+  const short = { ...access, resource: `${access.resource}-${leadSeconds}` };
+  await createGrant(short, `${60 + leadSeconds}s`);
+  await waitAllowed(short);
+  const session = await agent.begin(short);
+  if (session.deadline - Date.now() > 60500) return session;
+  session.close();
+  return beginBeforeWarning({ agent, access, waitAllowed }, 2 * leadSeconds);
+}
+
+test("a warning reaches early and late listeners despite failing ones, and only the expiring session", () =>
+  withFixture(async (fixture) => {
+    const bystander = await fixture.agent.begin(fixture.access);
+    const session = await beginBeforeWarning(fixture);
+    try {
+      const { deadline } = session;
+      bystander.onExpiring(fail);
+      session.onExpiring(fail);
+      session.onExpiring(async () => fail());
+      for (const listener of ["early", "late"]) {
+        const warning = await new Promise((resolve) => session.onExpiring(resolve));
+        assert.deepEqual(warning.deadline, deadline, listener);
+        assert(warning.remainingMs > 0 && warning.remainingMs <= 60000, listener);
+      }
+      assert(bystander.deadline > deadline && !session.signal.aborted);
+      bystander.signal.onabort = () => bystander.close();
+      assert.equal(await fixture.revoke(), 0);
+      assert.deepEqual(
+        fixture.errors.map((error) => error.message),
+        Array(2).fill("the callback is broken"),
+      );
+    } finally {
+      bystander.close();
+      session.close();
+    }
   }));
 
 test("a server that cannot be protected is rejected", () => {

@@ -235,7 +235,7 @@ class Packages(AgentCase):
         self.confirm_exits("go-failed")
 
     def test_nodejs_package_passes_its_tests(self):
-        self.run_in(NODEJS, "node", "--test", "test/session.test.js")
+        self.run_in(NODEJS, "node", "--test", "test/*.test.js")
         self.confirm_exits(*(f"node-failed-{n}" for n in range(3)))
 
     def test_guide_quotes_the_examples(self):

@@ -171,14 +171,12 @@ class Relays(AgentCase):
     def list_sessions(self):
         return self.cluster.lapse("operator", "sessions", "--output", "json").stdout
 
-    def test_a_new_process_waits_until_the_old_one_has_released_the_name(self):
-        old = self.enterContext(self.run_proxy("nodejs-tls"))
-        sockets = self.connect(old)
-        for kind in "go-tls", "nodejs-tls":
-            new = self.enterContext(self.run_proxy(kind))
-            eventually(f"{kind} waits", lambda: "waiting for another process to release" in new.log())
-            self.assert_relays(*sockets)
-            self.assertEqual(old.stop(), 0)
-            old, sockets = new, self.connect(new)
+    def test_processes_with_one_name_serve_together_in_every_language(self):
+        connections = []
+        for kind in "nodejs-tls", "python-tls", "nodejs-tls":
+            connections.append(self.connect(self.enterContext(self.run_proxy(kind))))
+            for sockets in connections:
+                self.assert_relays(*sockets)
         self.assertIn("ENFORCED", self.revoke(self.grant))
-        self.assert_reset(sockets[0])
+        for client, _ in connections:
+            self.assert_reset(client)

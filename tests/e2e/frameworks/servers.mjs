@@ -18,7 +18,15 @@ import { streamSSE } from "hono/streaming";
 import { Server as SocketIoServer } from "socket.io";
 import { WebSocketServer } from "ws";
 
-import { connect, protectServer, sessionOf, trackFastify, trackSocketIo, trackWebSockets } from "@lapse/session";
+import {
+  connect,
+  hasSession,
+  protectServer,
+  sessionOf,
+  trackFastify,
+  trackSocketIo,
+  trackWebSockets,
+} from "@lapse/session";
 
 import { addReplyRoutes } from "./fastify_replies.mjs";
 
@@ -64,6 +72,7 @@ function serveExpress(express, framework, server) {
   else protect(framework, server).on("request", app);
   app.use((request, response, next) => runMiddleware(request, response).then(next));
   app.use((request, response, next) => setImmediate(next));
+  app.get("/healthz", async (request, response) => response.end(`session: ${hasSession(request)}`));
   app.use(express.Router().get("/run/:operation", (request, response) => runRequest(framework, request, response)));
 }
 
@@ -84,6 +93,7 @@ async function serveFastify(framework, server) {
     };
     plugin.get("/run/download", { preHandler: download }, async () => fs.writeFileSync("handled", ""));
     addReplyRoutes(plugin);
+    plugin.get("/healthz", async (request, reply) => reply.send(`session: ${hasSession(request)}`));
     plugin.get("/run/:operation", (request, reply) => runRequest(framework, request.raw, reply.hijack().raw));
   });
   await app.ready();
@@ -104,7 +114,7 @@ function serveHono(framework, server) {
 
 async function serveHapi(framework, server) {
   const app = Hapi.server({ listener: protect(framework, server), autoListen: false, debug: false });
-  app.events.on("response", (request) => sessionOf(request.raw.req).markFinished());
+  app.events.on("response", ({ raw }) => hasSession(raw.req) && sessionOf(raw.req).markFinished());
   const respond = ({ raw }, h) => runRequest(framework, raw.req, raw.res).then(() => h.abandon);
   const handler = (request, h) => sessionOf(request.raw.req).track(respond(request, h));
   app.route({ method: "GET", path: "/run/{operation}", handler });
@@ -146,7 +156,7 @@ const FRAMEWORKS = {
 function protect(framework, server) {
   if (fs.existsSync("unprotected")) return server;
   const describe = ({ headers }) => ({ subject: headers["x-user"], resource: `web/${framework}`, action: "read" });
-  return protectServer(agent, describe, server);
+  return protectServer(agent, describe, server, { public: ["/healthz"] });
 }
 
 const agent = await connect({ program: process.argv[2] });

@@ -32,7 +32,7 @@ import pytest
 
 from tests.support import harness, npm
 from tests.support.harness import BUILD, LAPSE, ROOT, Cluster, eventually, free_ports, principal, run
-from tests.support.proxies import Process, write_nginx
+from tests.support.proxies import Process, fetch, write_nginx
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -483,6 +483,8 @@ class Conformance(ClusterCase):
         eventually("no exposure remains", lambda: not self.list_exposures())
         self.pod.agent.stop(signal.SIGKILL)
         self.assert_each(lambda framework: self.get_status(framework, "dev2"), 503)
+        for framework in "express4", "express5", "fastify":
+            self.assertEqual(fetch(self.pod.ports[framework], "/healthz")[::2], (200, "session: false"), framework)
 
     def test_deploy_leaves_no_exposure(self):
         # An orchestrator may stop the application and its agent in either order.
