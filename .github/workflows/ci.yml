@@ -77,4 +77,6 @@ jobs:
             build-packages/*.deb
             build-packages/*.tar.gz
             build-packages/*.tar.gz.sha256
+            build-packages/*.whl
+            build-packages/*.tgz
             build-packages/SHA256SUMS

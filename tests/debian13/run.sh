@@ -2,7 +2,7 @@
 # Usage: tests/debian13/run.sh [STEP...]
 #
 # Builds and tests the source tree on Debian 13, in a root file system that debootstrap creates. The script requires root, Go, Node.js, and
-# access to Debian's mirror and to npm. Without arguments, it runs all steps in this order, which takes more than an hour:
+# access to Debian's mirror, npm and PyPI. Without arguments, it runs all steps in this order, which takes more than an hour:
 #
 #    readme        Creates a minimal system, and runs the README's two commands as an unprivileged user with sudo.
 #    e2e           Runs that suite as root. A skipped test counts as a failure.
@@ -24,12 +24,17 @@ system=$machines_cache/debian13 clone=/home/dev1/lapse
 # namespaces, which the kernel forbids after chroot, so the root directory is changed with pivot_root.
 in_system() {
   local variables=(HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8) name
-  for name in {http,https,no}_proxy npm_config_registry LAPSE_WAIT_TIMEOUT_S; do
+  for name in {http,https,no}_proxy npm_config_registry PIP_INDEX_URL LAPSE_WAIT_TIMEOUT_S; do
     [ -z "${!name:-}" ] || variables+=("$name=${!name}")
   done
   if [ -n "${NODE_EXTRA_CA_CERTS:-}" ]; then
     cp "$NODE_EXTRA_CA_CERTS" "$system/etc/npm-ca.pem"
     variables+=(NODE_EXTRA_CA_CERTS=/etc/npm-ca.pem)
+  fi
+  [ ! -f /etc/pip.conf ] || cp /etc/pip.conf "$system/etc"
+  if [ -n "${PIP_CERT:-}" ]; then
+    cp "$PIP_CERT" "$system/etc/pip-ca.pem"
+    variables+=(PIP_CERT=/etc/pip-ca.pem)
   fi
   # The shell remains as process 1, and reaps the processes that tests leave without a parent.
   unshare --mount --ipc --pid --kill-child bash -euc '

@@ -31,7 +31,7 @@ if [ "$only" = --upgrade ]; then
 fi
 
 say "SHA256SUMS has the checksum of every package and of the archive"
-(cd "$dir" && shopt -s nullglob && sha256sum -- *.deb *.tar.gz | sort | diff - <(sort SHA256SUMS)) || die "$dir/SHA256SUMS is wrong"
+(cd "$dir" && shopt -s nullglob && sha256sum -- *.deb *.tar.gz *.whl *.tgz | sort | diff - <(sort SHA256SUMS)) || die "$dir/SHA256SUMS is wrong"
 
 say "the packages contain every file that the documents mention"
 for package in "$work"/packages/*.deb; do
