@@ -14,9 +14,7 @@ package lapse
 
 import (
 	"bufio"
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,7 +38,6 @@ const (
 	requestTimeout = 15 * time.Second                  // A check can wait for the cluster, if its grant has a use limit.
 	idleTimeout    = 5 * time.Second                   // Shorter than the agent's, so that the agent never closes a pooled connection.
 	retryInterval  = 200 * time.Millisecond
-	lockPort       = 7480 // A UDP port, on which no data is exchanged.
 	poolSize       = 32
 	maxResponse    = 16 << 10
 
@@ -59,8 +56,10 @@ var (
 
 // Config describes a program and its agent.
 type Config struct {
-	// Program is required. It must be unique among the processes that use the agent, and must stay the same across
-	// restarts, because a restart confirms that the connections of the previous process are closed.
+	// Program is required. It must be unique among the programs that use the agent, and must stay the same across
+	// restarts, because a restart confirms that the connections of the previous process are closed. Several processes
+	// in one network namespace can share it, if they also have the same Address. The further ones then register as
+	// PROGRAM.worker-2, PROGRAM.worker-3 and so on.
 	Program string
 
 	// Address is "http://HOST:PORT" or "unix:/PATH". The default is $LAPSE_AGENT, or else
@@ -73,15 +72,18 @@ type Config struct {
 
 // An Agent is a program's connection to "lapse agent". It is safe for concurrent use.
 type Agent struct {
-	config Config
-	url    string
-	lock   io.Closer
-	// Each kind of request has its own pool, so that a confirmation never waits behind a slow check.
-	streams, checks, confirmations *http.Transport
+	config  Config
+	host    string // The Host header of requests.
+	streams *http.Transport
 
-	stopping context.Context
-	stop     context.CancelFunc
-	stopped  chan struct{}
+	name     string // The name of this process at the agent, or "" until it holds that name's lock.
+	lock     nameLock
+	watchers sync.WaitGroup // Counts the goroutines that watch other workers.
+
+	registered chan struct{} // Receives a value when a run has started.
+	stopping   context.Context
+	stop       context.CancelFunc
+	stopped    chan struct{}
 
 	mu       sync.Mutex
 	run      *run // The current run, or nil while new sessions are denied.
@@ -98,6 +100,10 @@ type run struct {
 	open    sync.WaitGroup  // Counts the run's entries in Agent.sessions.
 	drained chan struct{}   // Closed when the sessions of this run and of all earlier runs are confirmed.
 	flush   chan struct{}   // Requests that the next batch of confirmations is sent without delay.
+	watched sync.Map        // Its keys are the names of the other workers that are being watched.
+
+	// Each kind of request has its own pool, so that a confirmation never waits behind a slow check.
+	checks, confirmations *pool
 
 	// Agent.mu protects the remaining fields.
 	closed        []string // The names of the closed sessions that are not in a batch yet.
@@ -105,21 +111,15 @@ type run struct {
 	isInterrupted bool     // The event stream is being resumed, so new sessions are denied.
 }
 
-// Connect registers the program at the agent. It retries until it succeeds or ctx is done, also while another process
-// has the program's name. Afterwards, the Agent reconnects automatically until Shutdown is called.
+// Connect registers the program at the agent. It retries until it succeeds or ctx is done. Afterwards, the Agent
+// reconnects automatically until Shutdown is called.
 func Connect(ctx context.Context, config Config) (*Agent, error) {
-	a, err := newAgent(config)
+	a, err := Start(config)
 	if err != nil {
 		return nil, err
 	}
-	if a.lock, err = reserveName(ctx, a.config); err != nil {
-		return nil, fmt.Errorf("lapse: cannot reserve the program name %q: %w", config.Program, err)
-	}
-	a.stopping, a.stop = context.WithCancel(context.Background())
-	registered := make(chan struct{}, 1)
-	go a.maintainRegistration(registered)
 	select {
-	case <-registered:
+	case <-a.registered:
 		return a, nil
 	case <-ctx.Done():
 		a.stop()
@@ -128,21 +128,17 @@ func Connect(ctx context.Context, config Config) (*Agent, error) {
 	}
 }
 
-// reserveName waits until it can bind a loopback address that is derived from the program's name. That proves that the
-// previous process has shut down or exited, which the registration then confirms.
-func reserveName(ctx context.Context, config Config) (io.Closer, error) {
-	hash := sha256.Sum256([]byte(config.Address + " " + config.Program))
-	address := &net.UDPAddr{IP: net.IPv4(127, hash[0]&0x7f, hash[1], hash[2]|1), Port: lockPort}
-	for isFirst := true; ; isFirst = false {
-		lock, err := net.ListenUDP("udp4", address)
-		if !errors.Is(err, syscall.EADDRINUSE) || ctx.Err() != nil {
-			return lock, err
-		}
-		if isFirst {
-			config.ErrorLog.Printf("lapse: waiting for another process to release the program name %q", config.Program)
-		}
-		sleep(ctx, retryInterval)
+// Start is like [Connect], but returns at once and registers the program in the background. Until that has succeeded,
+// checks fail with ErrUnavailable, and only [Public] routes are served. It fails only if config is invalid.
+func Start(config Config) (*Agent, error) {
+	a, err := newAgent(config)
+	if err != nil {
+		return nil, err
 	}
+	a.stopping, a.stop = context.WithCancel(context.Background())
+	a.registered = make(chan struct{}, 1)
+	go a.maintainRegistration()
+	return a, nil
 }
 
 func newAgent(config Config) (*Agent, error) {
@@ -158,14 +154,14 @@ func newAgent(config Config) (*Agent, error) {
 	if config.ErrorLog == nil {
 		config.ErrorLog = log.Default()
 	}
-	a := &Agent{config: config, url: "http://localhost", stopped: make(chan struct{}), sessions: map[string]*Session{}}
+	a := &Agent{config: config, host: "localhost", stopped: make(chan struct{}), sessions: map[string]*Session{}}
 	network, address := "unix", strings.TrimPrefix(config.Address, "unix:")
 	if address == config.Address {
 		parsed, err := url.Parse(address)
 		if err != nil || parsed.Scheme != "http" || parsed.Port() == "" {
 			return nil, fmt.Errorf("lapse: invalid agent address %q; use http://HOST:PORT or unix:/PATH", address)
 		}
-		network, address, a.url = "tcp", parsed.Host, "http://"+parsed.Host
+		network, address, a.host = "tcp", parsed.Host, parsed.Host
 	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
@@ -174,8 +170,7 @@ func newAgent(config Config) (*Agent, error) {
 		}
 		return conn, nil
 	}
-	a.checks = &http.Transport{DialContext: dial, MaxConnsPerHost: poolSize, MaxIdleConnsPerHost: poolSize, IdleConnTimeout: idleTimeout}
-	a.confirmations, a.streams = a.checks.Clone(), a.checks.Clone()
+	a.streams = &http.Transport{DialContext: dial}
 	return a, nil
 }
 
@@ -198,13 +193,13 @@ func (a *Agent) logf(format string, args ...any) {
 }
 
 // maintainRegistration starts one run after another until the Agent stops.
-func (a *Agent) maintainRegistration(registered chan<- struct{}) {
+func (a *Agent) maintainRegistration() {
 	defer close(a.stopped)
-	defer a.lock.Close()
-	defer a.checks.CloseIdleConnections()
-	defer a.confirmations.CloseIdleConnections()
 	for logged := ""; a.stopping.Err() == nil; sleep(a.stopping, retryInterval) {
-		err := a.serveRun(registered)
+		err := a.reserveName()
+		if err == nil {
+			err = a.serveRun()
+		}
 		if err != nil && err.Error() != logged {
 			a.logf("lapse: cannot register at the agent; retrying: %v", err)
 		}
@@ -213,17 +208,21 @@ func (a *Agent) maintainRegistration(registered chan<- struct{}) {
 	if a.latest != nil {
 		<-a.latest.drained
 	}
+	a.watchers.Wait()
+	if a.name != "" {
+		a.lock.release()
+	}
 }
 
 // serveRun registers the program, and returns nil once the run is over. An ordinary registration confirms all earlier
 // sessions. If one is still open, the run is draining instead, so that a single handler cannot cause an outage.
-func (a *Agent) serveRun(registered chan<- struct{}) error {
+func (a *Agent) serveRun() error {
 	lost, disconnect := context.WithCancel(context.Background())
 	defer disconnect()
 	a.mu.Lock()
 	earlier, isDraining := a.latest, len(a.sessions) > 0
 	a.mu.Unlock()
-	stream := a.newStream(lost, disconnect, isDraining)
+	stream := a.newStream(lost, disconnect, a.name, isDraining)
 	defer stream.close()
 	if err := stream.open(""); err != nil {
 		return err
@@ -232,7 +231,7 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	if err != nil {
 		return err
 	}
-	r := &run{id: greeting.Program, lost: lost}
+	r := &run{id: greeting.Program, lost: lost, checks: a.newPool(lost), confirmations: a.newPool(lost)}
 	r.flush, r.drained = make(chan struct{}, 1), make(chan struct{})
 	a.mu.Lock()
 	r.open.Add(1) // terminateRun releases this count, after which the run gets no new sessions.
@@ -247,9 +246,10 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 		close(r.drained)
 	}()
 	select {
-	case registered <- struct{}{}:
+	case a.registered <- struct{}{}:
 	default:
 	}
+	a.watchWorkers(r, greeting.Workers)
 
 	failed := make(chan error, 1)
 	go func() {
@@ -269,8 +269,8 @@ func (a *Agent) serveRun(registered chan<- struct{}) error {
 	return nil
 }
 
-// dispatchEvents terminates each session that the stream names, and resumes the stream whenever it breaks. It returns
-// the error that ends the run.
+// dispatchEvents terminates or warns each session that the stream names, and resumes the stream whenever it breaks.
+// It returns the error that ends the run.
 func (a *Agent) dispatchEvents(r *run, stream *eventStream) error {
 	for {
 		event, err := stream.next()
@@ -291,8 +291,16 @@ func (a *Agent) dispatchEvents(r *run, stream *eventStream) error {
 				a.queueConfirmation(r, name) // The response to the check, or the confirmation, was lost.
 			}
 		}
+		for _, name := range event.Expiring {
+			if session := a.sessions[name]; session != nil {
+				session.warn(event)
+			}
+		}
 		a.mu.Unlock()
 		r.requestFlush() // Some of the sessions may be closed already.
+		a.watchWorkers(r, event.Workers)
+		r.checks.closeExpired()
+		r.confirmations.closeExpired()
 	}
 }
 
@@ -358,12 +366,18 @@ func (a *Agent) confirm(r *run, names []string) {
 // report sends a report with one field. It retries until that succeeds, and returns false once the run is over.
 func (a *Agent) report(r *run, field string, value any) bool {
 	for ; r.lost.Err() == nil; sleep(r.lost, retryInterval) {
-		status, _, err := a.post(r, a.confirmations, "/v1/connections", map[string]any{"program": r.id, field: value})
+		status, _, err := r.confirmations.post("/v1/connections", r.formatReport(field, value))
 		if err == nil && status == http.StatusOK {
 			return true
 		}
 	}
 	return false
+}
+
+// formatReport returns the body of a report. value is a string, a slice of strings or a boolean.
+func (r *run) formatReport(field string, value any) []byte {
+	content, _ := json.Marshal(map[string]any{"program": r.id, field: value}) // These types cannot fail.
+	return content
 }
 
 // remove removes the session with this name, if there is one. The caller holds a.mu.
@@ -381,26 +395,6 @@ func (r *run) requestFlush() {
 	}
 }
 
-func (a *Agent) post(r *run, pool *http.Transport, path string, message any) (status int, body []byte, err error) {
-	ctx, cancel := context.WithTimeout(r.lost, requestTimeout)
-	defer cancel()
-	if body, err = json.Marshal(message); err != nil {
-		return 0, nil, err
-	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, a.url+path, bytes.NewReader(body))
-	if err != nil {
-		return 0, nil, err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	response, err := pool.RoundTrip(request)
-	if err != nil {
-		return 0, nil, err
-	}
-	defer response.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(response.Body, maxResponse))
-	return response.StatusCode, body, err
-}
-
 // errorMessage returns the message in the body of an error. The error for malformed HTTP is not JSON.
 func errorMessage(body []byte) string {
 	var failure struct{ Message string }
@@ -410,11 +404,21 @@ func errorMessage(body []byte) string {
 	return failure.Message
 }
 
-// An event is either the greeting, which has only Program, or a request to terminate sessions.
-// A keepalive is such a request without any sessions.
+// An event is the greeting, a request to terminate sessions, or a warning. A keepalive has none of these fields.
 type event struct {
-	Program, Reason, Detail string
-	Connections             []string
+	// The greeting.
+	Program string
+	Workers []string
+
+	// A request to terminate sessions.
+	Connections    []string
+	Reason, Detail string
+
+	// A warning.
+	Expiring    []string
+	DeadlineMs  int64 `json:"deadline_ms"`
+	RemainingMs int64 `json:"remaining_ms"`
+	Grant       string
 }
 
 // An eventStream reads the server-sent events of one run, over one connection at a time.
@@ -429,16 +433,16 @@ type eventStream struct {
 }
 
 // newStream returns a stream that is not open yet. It calls cancel, which must cancel ctx, when the agent is silent.
-func (a *Agent) newStream(ctx context.Context, cancel func(), isDraining bool) *eventStream {
+func (a *Agent) newStream(ctx context.Context, cancel func(), name string, isDraining bool) *eventStream {
 	parameter := "program"
 	if isDraining {
 		parameter = "draining"
 	}
-	query := url.Values{"version": {"2"}, parameter: {a.config.Program}}
+	query := url.Values{"version": {"2"}, parameter: {name}}
 	s := &eventStream{
 		ctx:       ctx,
 		transport: a.streams,
-		url:       a.url + "/v1/connections?" + query.Encode(),
+		url:       "http://" + a.host + "/v1/connections?" + query.Encode(),
 		body:      http.NoBody,
 	}
 	s.silence = time.AfterFunc(silenceTimeout-readGrace, func() {

@@ -3,9 +3,12 @@ package lapse
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"mime/multipart"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -17,6 +20,26 @@ type connKey struct{}
 // It gives the middleware access to the client's connection.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, &clientConn{Conn: conn})
+}
+
+// An Option configures [Agent.Middleware].
+type Option struct {
+	public []string
+}
+
+// Public exempts requests for these paths from the check, with any method. Such a request has no session, and is also
+// served while the agent is unavailable.
+//
+// A path must equal the path that the client has sent, without its query and before any decoding or rewriting. For
+// example, "/healthz" matches neither "/healthz/" nor "/healthz/../admin". Public panics if a path does not start with
+// a slash or has a query.
+func Public(paths ...string) Option {
+	for _, path := range paths {
+		if !strings.HasPrefix(path, "/") || strings.Contains(path, "?") {
+			panic(fmt.Sprintf("lapse: invalid public path %q; it must start with a slash and have no query", path))
+		}
+	}
+	return Option{public: slices.Clone(paths)}
 }
 
 // Middleware runs each request in a session. describe returns the resource and the action that a request requires.
@@ -33,7 +56,12 @@ func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 // A denied request receives status 401 or 403. The status is 503 while Lapse is unavailable.
 // An upgrade to a protocol other than WebSocket is denied, because the requests inside such a tunnel would not be
 // checked. An offer to upgrade to h2c is removed instead, because some clients send it with every request.
-func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handler) http.Handler {
+// These rules and the removal of the token also apply to [Public] routes.
+func (a *Agent) Middleware(describe func(*http.Request) Request, options ...Option) func(http.Handler) http.Handler {
+	var public []string
+	for _, option := range options {
+		public = append(public, option.public...)
+	}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			conn, ok := r.Context().Value(connKey{}).(*clientConn)
@@ -49,7 +77,14 @@ func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handl
 				writeDenial(w, &DeniedError{Reason: "BAD_REQUEST"})
 				return
 			}
-			request, token := describe(r), bearerToken(r)
+			token := bearerToken(r)
+			if path, _, _ := strings.Cut(r.RequestURI, "?"); slices.Contains(public, path) {
+				r = copyRequest(r.Context(), r, token != "", upgrade == "h2c")
+				defer removeUploads(r, r.MultipartForm)
+				next.ServeHTTP(w, r)
+				return
+			}
+			request := describe(r)
 			request.addPeer(r.RemoteAddr, r.TLS)
 			if request.Subject == "" && request.Token == "" {
 				request.Token = token
@@ -70,13 +105,7 @@ func (a *Agent) Middleware(describe func(*http.Request) Request) func(http.Handl
 			} else {
 				w = writer
 			}
-			r = r.WithContext(context.WithValue(session.Context(), exchangeKey{}, exchange))
-			if token != "" {
-				r.Header = withoutHeader(r.Header, "Authorization")
-			}
-			if upgrade == "h2c" {
-				r.Header = withoutHeader(r.Header, "Upgrade")
-			}
+			r = copyRequest(context.WithValue(session.Context(), exchangeKey{}, exchange), r, token != "", upgrade == "h2c")
 			defer removeUploads(r, r.MultipartForm)
 			next.ServeHTTP(w, r)
 			writer.abortIfDetached()
@@ -92,10 +121,19 @@ func removeUploads(r *http.Request, inherited *multipart.Form) {
 	}
 }
 
-func withoutHeader(header http.Header, name string) http.Header {
-	header = header.Clone()
-	header.Del(name)
-	return header
+// copyRequest returns the request for the handler, which has neither a Lapse token nor an offer to upgrade to h2c.
+func copyRequest(ctx context.Context, r *http.Request, hasToken, offersH2C bool) *http.Request {
+	r = r.WithContext(ctx)
+	if hasToken || offersH2C {
+		r.Header = maps.Clone(r.Header)
+	}
+	if hasToken {
+		delete(r.Header, "Authorization")
+	}
+	if offersH2C {
+		delete(r.Header, "Upgrade")
+	}
+	return r
 }
 
 // bearerToken returns the Lapse token in the Authorization header, or "".

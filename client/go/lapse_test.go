@@ -477,11 +477,13 @@ func TestShutdownKeepsNameUntilSessionsAreClosed(t *testing.T) {
 	if _, err := f.agent.Begin(context.Background(), f.request); !errors.Is(err, lapse.ErrUnavailable) {
 		t.Errorf("Begin() = %v, want ErrUnavailable", err)
 	}
-	if _, err := lapse.Connect(expired, lapse.Config{Program: f.program}); err == nil || !strings.Contains(err.Error(), "cannot reserve") {
-		t.Errorf("Connect() = %v, want a conflict", err)
+	if !isNameLocked(t, f.program) {
+		t.Error("the name is free although a session is open")
 	}
 	session.Close()
 	f.agent.Shutdown(context.Background())
+	// A child process of another test shares the lock between its fork and its exec.
+	eventually(func() bool { return !isNameLocked(t, f.program) })
 	f.expectExit(0, "revoke", f.grant, "--reason", "laptop lost")
 }
 

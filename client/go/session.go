@@ -3,13 +3,15 @@ package lapse
 import (
 	"context"
 	"crypto/x509"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -70,7 +72,12 @@ type Session struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	upstreams upstreams
+	upstreams  upstreams
+	deadlineMs int64 // The deadline in the response to the check, in Unix milliseconds, or 0.
+
+	// Agent.mu protects these two fields, so that the reader of the event stream never waits for a termination.
+	warnings         chan Warning
+	warnedDeadlineMs int64 // The deadline of the latest warning, or 0.
 
 	mu       sync.Mutex
 	conns    []net.Conn
@@ -119,8 +126,9 @@ func (a *Agent) Begin(ctx context.Context, request Request) (*Session, error) {
 
 // register adds a session to the current run, and returns false if there is none or its stream is interrupted.
 func (a *Agent) register(s *Session, address string) bool {
-	if net.ParseIP(address) == nil {
-		address = "" // A batch of confirmations relies on short names.
+	prefix := "#"
+	if net.ParseIP(address) != nil { // A batch of confirmations relies on short names.
+		prefix = address + " #"
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -128,26 +136,45 @@ func (a *Agent) register(s *Session, address string) bool {
 		return false
 	}
 	a.sequence++
-	s.name = strings.TrimSpace(fmt.Sprintf("%s #%d", address, a.sequence))
+	s.name = prefix + strconv.FormatUint(a.sequence, 10)
 	a.sessions[s.name] = s
 	s.run.open.Add(1)
 	return true
 }
 
-func (s *Session) check(request Request) error {
-	message := struct {
-		Request
-		Program     string `json:"program"`
-		Connection  string `json:"connection"`
-		Certificate string `json:"certificate,omitempty"`
-	}{Request: request, Program: s.run.id, Connection: s.name}
-	if request.Certificate != nil {
-		message.Certificate = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: request.Certificate.Raw}))
+// appendCheck appends the JSON body of the session's check. It avoids reflection, because it runs for every request.
+func (s *Session) appendCheck(content []byte, request *Request) []byte {
+	add := func(prefix, value string) {
+		content, _ = jsontext.AppendQuote(append(content, prefix...), value) // It replaces invalid UTF-8 with U+FFFD.
 	}
-	status, body, err := s.agent.post(s.run, s.agent.checks, "/v1/check", message)
+	add(`{"program":`, s.run.id)
+	add(`,"connection":`, s.name)
+	add(`,"resource":`, request.Resource)
+	add(`,"action":`, request.Action)
+	if request.Subject != "" {
+		add(`,"subject":`, request.Subject)
+	}
+	if request.Token != "" {
+		add(`,"token":`, request.Token)
+	}
+	if request.Address != "" {
+		add(`,"address":`, request.Address)
+	}
+	if request.Certificate != nil {
+		add(`,"certificate":`, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: request.Certificate.Raw})))
+	}
+	return append(content, '}')
+}
+
+func (s *Session) check(request Request) error {
+	status, body, err := s.run.checks.post("/v1/check", s.appendCheck(make([]byte, 0, 256), &request))
 	var decision struct {
-		Permit                         bool
-		Reason, Detail, Subject, Grant string
+		Permit     bool   `json:"permit"`
+		Reason     string `json:"reason"`
+		Detail     string `json:"detail"`
+		Subject    string `json:"subject"`
+		Grant      string `json:"grant"`
+		DeadlineMs int64  `json:"deadline_ms"`
 	}
 	switch {
 	case err != nil:
@@ -159,7 +186,7 @@ func (s *Session) check(request Request) error {
 	case !decision.Permit:
 		return &DeniedError{Reason: decision.Reason, Detail: decision.Detail}
 	}
-	s.Subject, s.Grant = decision.Subject, decision.Grant
+	s.Subject, s.Grant, s.deadlineMs = decision.Subject, decision.Grant, decision.DeadlineMs
 	return nil
 }
 
@@ -209,7 +236,7 @@ func (s *Session) Attach(conn net.Conn) {
 // Record makes the agent record the session in the audit log, however short it is. Call it before starting work that
 // must be audited individually, and abandon that work on failure. The error wraps ErrUnavailable.
 func (s *Session) Record() error {
-	status, body, err := s.agent.post(s.run, s.agent.checks, "/v1/connections", map[string]string{"program": s.run.id, "record": s.name})
+	status, body, err := s.run.checks.post("/v1/connections", s.run.formatReport("record", s.name))
 	if err != nil {
 		return fmt.Errorf("%w: %v", ErrUnavailable, err)
 	}
