@@ -46,6 +46,7 @@ suite analyzer   --all   'build'       'The Clang Static Analyzer on the product
 suite peers      --all   'bench build' 'The benchmark against NATS'
 suite proxies    --all   'root build'  'All examples, with Caddy, Traefik, Envoy and oauth2-proxy on PATH' tests/e2e/agent/run_proxies.sh
 suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
+suite clients    --all   'root build npm' 'The Python, Node.js and Go packages, installed outside the source tree' tests/e2e/agent/test_installation.py
 suite arm64      --all   'root build'  'Unit tests, simulators and clusters on arm64, under qemu-user' tests/arm64/run.sh
 suite threads    --all   'build'       'Nodes, the agent, the console, the proxy and the MCP gateway under ThreadSanitizer' tests/e2e/cluster/test_threads.sh
 suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/integrations/common/test_monitoring.py
