@@ -173,7 +173,7 @@ class Relays(AgentCase):
 
     def test_processes_with_one_name_serve_together_in_every_language(self):
         connections = []
-        for kind in "nodejs-tls", "python-tls", "nodejs-tls":
+        for kind in "nodejs-tls", "python-tls", "go-tls", "nodejs-tls":
             connections.append(self.connect(self.enterContext(self.run_proxy(kind))))
             for sockets in connections:
                 self.assert_relays(*sockets)
