@@ -11,9 +11,10 @@
 #include "proto/grant/hash.h"
 #include "proto/grant/reasons.h"
 
-/* When the table is full, 1/PART_TO_DROP of it is evicted. Sorting the rows for an eviction takes 8 ms, amortized over
- * 2,048 new refusals. */
+/* When the table is full, 1/PART_TO_DROP of a sample of its rows is evicted. The size of the sample limits the time for
+ * which an eviction blocks the core loop to about a millisecond. */
 #define PART_TO_DROP 8u
+#define SAMPLE_ROWS 1024u
 /* The saved field of a row, and its own fields: the row's `bytes`, and its intervals as an array. */
 enum { SAVED_ROW = 1, SAVED_ROW_REFUSAL = 1, SAVED_ROW_INTERVALS = 2 };
 
@@ -39,6 +40,7 @@ struct row {
 struct denial_table {
     struct row *rows; /* A hash table. */
     uint32_t max;
+    uint32_t next_bucket; /* Where the next sample starts. */
     uint64_t last_serial;
     struct buf scratch;
 };
@@ -250,14 +252,28 @@ static void evict_row(struct denial_table *table, struct row *row)
     remove_row(table, row);
 }
 
+/* Fills `keys` from consecutive buckets, and returns their number. The hash is keyed, so this is a random sample, in
+ * which each caller and subject has about the same share as in the table. */
+static uint32_t sample_rows(struct denial_table *table, struct eviction_key keys[SAMPLE_ROWS])
+{
+    const UT_hash_table *hash = table->rows->hh.tbl;
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < hash->num_buckets && n < SAMPLE_ROWS; i++) {
+        const UT_hash_handle *each = hash->buckets[table->next_bucket++ % hash->num_buckets].hh_head;
+        for (; each != NULL && n < SAMPLE_ROWS; each = each->hh_next) {
+            struct row *row = ELMT_FROM_HH(hash, each);
+            keys[n++] =
+                (struct eviction_key){row->caller_has_no_role ? 0 : row->caller,
+                                      row->caller_has_no_role ? row->caller : row->subject, row->total.last_ms, 0, row};
+        }
+    }
+    return n;
+}
+
 static void evict_rows(struct denial_table *table)
 {
-    struct eviction_key *keys = mem_alloc(denial_table_rows(table) * sizeof *keys);
-    uint32_t n = 0;
-    for (struct row *row = table->rows; row != NULL; row = row->hh.next)
-        keys[n++] =
-            (struct eviction_key){row->caller_has_no_role ? 0 : row->caller,
-                                  row->caller_has_no_role ? row->caller : row->subject, row->total.last_ms, 0, row};
+    struct eviction_key *keys = mem_alloc(SAMPLE_ROWS * sizeof *keys);
+    const uint32_t n = sample_rows(table, keys);
     qsort(keys, n, sizeof *keys, by_subject);
     set_ranks(keys, n, true);
     qsort(keys, n, sizeof *keys, by_caller);

@@ -3,7 +3,7 @@
  *
  *   denial_table_count --known refusal--> update the row's count and times
  *        |
- *        '--new refusal--> add a row; if the table is full, first evict an eighth of all rows
+ *        '--new refusal--> add a row; if the table is full, evict an eighth of a random sample of the rows
  *
  * A flood of identical refusals therefore costs one row, and a flood of distinct ones affects only its sender. Eviction
  * starts with the caller that has the most rows, then with that caller's subject that has the most, and then with the

@@ -159,6 +159,29 @@ Test(denial_table, G8_a_frequently_refused_principal_evicts_no_other)
     denial_table_free(refusals);
 }
 
+Test(denial_table, G8_a_flood_of_a_full_table_evicts_few_rows_at_once_and_only_its_own)
+{
+    enum { OTHERS = LIMIT_REFUSALS / 2 };
+    struct denial_table *refusals = denial_table_new(LIMIT_REFUSALS);
+    struct refusal found[LIMIT_REFUSALS_FOUND];
+    char name[32];
+    for (uint32_t i = 0; i < OTHERS; i++) {
+        (void)snprintf(name, sizeof name, "user:dev%u", i);
+        count_refusal(refusals, name, "db/prod/orders", 1);
+    }
+    for (uint32_t i = 0; i < 3 * LIMIT_REFUSALS; i++) {
+        (void)snprintf(name, sizeof name, "db/%u", i);
+        count_refusal(refusals, "user:crawler", name, 1000 + i);
+        if (i >= LIMIT_REFUSALS && denial_table_rows(refusals) < LIMIT_REFUSALS - 128)
+            expect(false, "one eviction has left only %u rows", denial_table_rows(refusals));
+    }
+    expect_eq(find_refusals(refusals, "user:crawler", name, 0, found), 1);
+    const uint32_t n_rows = denial_table_rows(refusals);
+    denial_table_forget(refusals, 2);
+    expect_eq(n_rows - denial_table_rows(refusals), OTHERS);
+    denial_table_free(refusals);
+}
+
 Test(denial_table, G8_many_unknown_principals_or_subjects_of_one_point_evict_no_other)
 {
     struct denial_table *refusals = denial_table_new(ROWS);
