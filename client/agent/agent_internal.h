@@ -59,7 +59,7 @@ struct agent {
 };
 
 /* Ends this process's part of the observation. Call it after the last check, and before the guard deregisters. */
-void agent_stop_observation(struct agent *agent);
+void agent_stop_observation(struct agent *agent, bool is_handover);
 
 /* --- restart.c: the main thread ----------------------------------------------------------------------------------- */
 

@@ -12,6 +12,10 @@
 #define REASON_MESSAGE_SIZE 1024
 /* The reason of a lapse.v1.Refusal that counts denials whose details were discarded, because a table was full. */
 #define REASON_OVERFLOW "OVERFLOW"
+/* The reasons of a lapse.v1.Refusal that is no denial, but a period in which an observing agent has missed checks, or
+ * has not received its first check yet. */
+#define REASON_CHECKS_LOST "CHECKS_LOST"
+#define REASON_NO_CHECKS "NO_CHECKS"
 
 /* The values for the suggested command. A member that is NULL or "" leaves a placeholder such as RESOURCE in the
  * command. */

@@ -61,6 +61,8 @@ void agent_decider_set_programs(struct agent_decider *decider, struct programs *
 void agent_decider_set_observation(struct agent_decider *decider, struct observation *observation, bool observes);
 /* Returns the value that agent_decider_set_programs has set, or NULL. */
 struct programs *agent_decider_programs(const struct agent_decider *decider);
+/* Returns the value that agent_decider_set_observation has set, or NULL. */
+struct observation *agent_decider_observation(const struct agent_decider *decider);
 /* Returns true while a check waits for the cluster or for a worker. */
 bool agent_decider_is_waiting(const struct agent_decider *decider);
 
@@ -82,7 +84,7 @@ void agent_decide_waiting(struct agent_decider *decider, const struct agent_chec
                           struct agent_response *response);
 
 /* Denies a request with FOREIGN_CALLER, without examining it. `is_proxy_check` means that the mode `observe` waives the
- * denial. */
+ * denial, and that an observation loses this check. */
 void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *cause, bool is_proxy_check,
                           struct agent_response *response);
 

@@ -13,6 +13,7 @@
 
 #include "base/check.h"
 #include "client/agent/handover/handover.h"
+#include "client/agent/observe/observation.h"
 #include "client/limits.h"
 #include "client/point/point.h"
 #include "net/listen.h"
@@ -52,6 +53,9 @@ struct ext_authz {
     uint32_t n_connections;
     const char *address;
     int socket; /* The listening socket, or -1 after the shutdown. `listener` is NULL while it is not served. */
+    /* The checks that have failed, minus those that had been read. on_done evaluates it, because the two callbacks of a
+     * call run in either order. */
+    int64_t n_unread;
     uv_async_t done;
     uv_mutex_t lock; /* Protects done_first. */
     struct waiting *done_first;
@@ -86,6 +90,11 @@ static void run_waiting(struct worker_job *job)
 static void on_done(uv_async_t *async)
 {
     struct ext_authz *owner = async->data;
+    if (owner->n_unread > 0) {
+        owner->n_unread = 0;
+        observation_note_loss(agent_decider_observation(owner->decider),
+                              "a call was cancelled before the agent had received its request");
+    }
     uv_mutex_lock(&owner->lock);
     struct waiting *waiting = owner->done_first;
     owner->done_first = NULL;
@@ -133,8 +142,31 @@ static void on_message(struct grpc_call *call, struct slice message)
 static void on_call_closed(struct grpc_call *call)
 {
     struct waiting *waiting = grpc_call_data(call);
-    if (waiting != NULL)
-        waiting->call = NULL;
+    if (waiting == NULL)
+        return;
+    waiting->call = NULL;
+    waiting->owner->n_unread--;
+}
+
+/* Admits every call, so that on_call_end reports its result. */
+static lapse_result admit_call(struct grpc_connection *grpc, const struct grpc_method *method,
+                               struct lapse_error *error)
+{
+    (void)grpc, (void)method, (void)error;
+    return lapse_ok();
+}
+
+/* A check that arrives together with its cancellation is still decided. While the agent is paused, Envoy exhausts the
+ * connection's flow control window, and then sends only the headers and the cancellation. */
+static void on_call_end(struct grpc_connection *grpc, const struct grpc_method *method, enum lapse_code code,
+                        int64_t took_us)
+{
+    struct ext_authz *owner = method->data;
+    (void)grpc, (void)took_us;
+    if (code == LAPSE_OK || method->on_message != on_message)
+        return;
+    owner->n_unread++;
+    CHECK(uv_async_send(&owner->done) == 0);
 }
 
 /* Sends a denial, because Envoy shows the client no reason for a failed call. */
@@ -147,6 +179,7 @@ static void on_oversized(struct grpc_call *call)
     struct ext_authz *owner = grpc_call_method(call)->data;
     struct agent_check_request check;
     struct agent_response response;
+    observation_note_loss(agent_decider_observation(owner->decider), request.fault);
     agent_decide(owner->decider, &request, &check, &response);
     send_response(call, &response);
 }
@@ -173,7 +206,8 @@ static void on_connection_closed(struct grpc_connection *grpc, const struct laps
     free(connection);
 }
 
-static const struct grpc_server_handler handler = {.on_close = on_connection_closed};
+static const struct grpc_server_handler handler = {
+    .admit = admit_call, .on_close = on_connection_closed, .on_end = on_call_end};
 /* One connection carries the checks of all users, and Envoy resets a check whenever its client cancels the request. A
  * rate limit would therefore let any client close the connection, and deny the other users. */
 static const struct grpc_server_limits limits = {.streams_max = 1024,
@@ -193,6 +227,7 @@ static bool is_caller_allowed(struct ext_authz *owner, const struct stream *stre
             agent_callers_check(owner->callers, peer_user_find(tcp_stream_socket(stream), &uid) ? &uid : NULL, &error)))
         return true;
     agent_decide_foreign(owner->decider, &error, false, &refused);
+    observation_note_loss(agent_decider_observation(owner->decider), "the agent has rejected the caller of a check");
     return false;
 }
 

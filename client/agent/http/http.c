@@ -18,9 +18,11 @@
 #include "client/agent/http/http_response.h"
 #include "client/agent/http/program_events.h"
 #include "client/agent/limits.h"
+#include "client/agent/observe/observation.h"
 #include "client/limits.h"
 #include "net/http1/http1_server.h"
 #include "net/listen.h"
+#include "net/receive_mark.h"
 #include "proto/api/authzen.h"
 
 /* A connection to the listener. */
@@ -30,6 +32,8 @@ struct caller {
     struct MHD_Connection *connection;
     bool has_request, is_streaming;
     bool is_paused; /* The connection is suspended between two requests. */
+    bool has_mark;  /* `mark` is the end of the last request that has reached the handler. */
+    uint64_t mark;
 };
 
 enum http_state { HTTP_SERVING, HTTP_INHERITED, HTTP_PAUSED };
@@ -77,6 +81,22 @@ static struct caller *get_caller(const struct agent_http *http, struct MHD_Conne
     return caller;
 }
 
+/* libmicrohttpd discards a request whose connection is closed, without any callback. While a resource is observed, the
+ * proxy serves that request nevertheless, so a mark reveals it. */
+static void mark_caller(const struct agent_http *http, struct caller *caller, bool is_wanted)
+{
+    caller->has_mark = is_wanted && observation_is_active(agent_decider_observation(http->options.decider));
+    if (caller->has_mark)
+        caller->mark = receive_mark_set(caller->fd, http->on_unix);
+}
+
+static void note_abandoned_check(const struct agent_http *http, const struct caller *caller)
+{
+    if (caller->has_mark && receive_mark_is_passed(caller->fd, http->on_unix, caller->mark))
+        observation_note_loss(agent_decider_observation(http->options.decider),
+                              "a connection was closed before the agent could read its request");
+}
+
 static void on_connection(void *arg, struct MHD_Connection *connection, bool is_open)
 {
     struct agent_http *http = arg;
@@ -84,7 +104,9 @@ static void on_connection(void *arg, struct MHD_Connection *connection, bool is_
     if (is_open) {
         *caller = (struct caller){.fd = http1_socket(connection), .connection = connection};
         HASH_ADD_INT(http->callers, fd, caller);
+        mark_caller(http, caller, true);
     } else {
+        note_abandoned_check(http, caller);
         HASH_DEL(http->callers, caller);
         free(caller);
     }
@@ -245,12 +267,23 @@ static enum MHD_Result serve_health(struct MHD_Connection *connection)
     return http_respond_text(connection, is_healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
 }
 
+static enum MHD_Result serve_dropped(struct agent_http *http, struct MHD_Connection *connection)
+{
+    enum MHD_Result refused = MHD_NO;
+    if (!is_caller_allowed(http, connection, ROUTE_AUTH, &refused))
+        return refused;
+    observation_note_loss(agent_decider_observation(http->options.decider), "the proxy has dropped a check");
+    return http_respond_text(connection, MHD_HTTP_OK, "recorded\n");
+}
+
 static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connection *connection, const char *path,
                                     const char *method, const char *version, void **state)
 {
     const bool is_marked = strcmp(path, "/observe") == 0;
     if (is_marked || strcmp(path, "/auth") == 0)
         return serve_auth(http, connection, is_marked, state);
+    if (strcmp(path, "/observe/dropped") == 0)
+        return serve_dropped(http, connection);
     if (strcmp(path, "/v1/check") == 0 || strcmp(path, AUTHZEN_PATH) == 0)
         return http_respond_wrong_method(connection, "POST");
     if (strcmp(path, PROGRAM_EVENTS_PATH) == 0) {
@@ -278,7 +311,7 @@ static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connecti
     if (strcmp(path, "/readyz") == 0)
         return http_respond_readiness(connection, http->options.point);
     return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
-                              "not found; the available paths are /auth, /observe, " DENIAL_PAGE_PATH
+                              "not found; the available paths are /auth, /observe, /observe/dropped, " DENIAL_PAGE_PATH
                               ", /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH ", /healthz and /readyz");
 }
 
@@ -304,10 +337,10 @@ static enum MHD_Result append_body(struct exchange *exchange, const char *bytes,
 
 /* Called when the headers have arrived, for each part of a body, when the request is complete, and after a
  * resumption. */
-static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
-                                  const char *version, const char *upload, size_t *upload_size, void **state)
+static enum MHD_Result route_request(struct agent_http *http, struct MHD_Connection *connection, const char *url,
+                                     const char *method, const char *version, const char *upload, size_t *upload_size,
+                                     void **state)
 {
-    struct agent_http *http = arg;
     if (*state == NULL)
         connection_limiter_record_activity(&http->http.limiter, http1_limited_connection(connection));
     enum request_kind kind = kind_of_body(url, method);
@@ -329,6 +362,17 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     if (exchange->waited)
         return respond(exchange);
     return *upload_size > 0 ? append_body(exchange, upload, upload_size) : serve_body(exchange);
+}
+
+static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
+                                  const char *version, const char *upload, size_t *upload_size, void **state)
+{
+    struct agent_http *http = arg;
+    const bool is_first_call = *state == NULL;
+    const enum MHD_Result result = route_request(http, connection, url, method, version, upload, upload_size, state);
+    if (!is_first_call || *state != &seen)
+        mark_caller(http, get_caller(http, connection), !http1_announces_body(connection));
+    return result;
 }
 
 static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
@@ -368,11 +412,15 @@ static void serve_inherited_callers(struct agent_http *http)
         const int fd = http->inherited[--http->n_inherited];
         struct sockaddr_storage peer = {0};
         socklen_t len = sizeof peer;
-        if (getpeername(fd, (struct sockaddr *)&peer, &len) == 0)
+        if (getpeername(fd, (struct sockaddr *)&peer, &len) == 0) {
             (void)MHD_add_connection(http->http.daemon, fd, (struct sockaddr *)&peer,
                                      len); /* It owns the socket now. */
-        else
+        } else {
+            struct caller closed = {.fd = fd};
+            mark_caller(http, &closed, true);
+            note_abandoned_check(http, &closed);
             (void)close(fd);
+        }
         http1_wake(&http->http);
     }
 }

@@ -1,6 +1,7 @@
 /* The agent's HTTP/1.1 listener, which runs on one libmicrohttpd thread:
  *
  *   any /auth        a reverse proxy, whose headers (proxy.h) describe the original request; 200, 401 or 403
+ *   any /observe     the same, from a proxy that only observes; /observe/dropped if it could not send such a check
  *   GET /denial      the page for a denied browser: denial_page.h
  *   POST /v1/check   a check request and its response, in JSON
  *   POST /access/v1/evaluation   the same in the format of the OpenID Authorization API (AuthZEN)

@@ -18,12 +18,19 @@
 #include "client/lib/text/value.h"
 #include "proto/command/exposure.h"
 #include "proto/grant/identifiers.h"
+#include "proto/grant/reasons.h"
 
 /* Time without a marked check after which a proxy counts as switched, because its old workers can still send checks. It
  * doubles with each reset, so that a resource with both kinds of checks cannot cause frequent resets. */
 #define QUIET_MS 1000
 /* Maximum of that time. An agent that closes no connections assumes that they are closed after it. */
 #define QUIET_MS_MAX (3600LL * 1000)
+/* A longer interval between two ticks means that the process was paused, so that checks may be unread or abandoned. */
+#define PAUSE_US (OBSERVATION_TICK_MS * 1800LL)
+/* The time for which the proxies' examples wait for a marked check. */
+#define CHECK_TIMEOUT_US 1000000
+/* Minimum interval between two log messages about lost checks. */
+#define LOSS_LOG_US 10000000
 /* Maximum size of the file. */
 #define FILE_BYTES (sizeof(struct observed_resources) + 2UL * LIMIT_PRESENTER_BYTES)
 
@@ -41,9 +48,13 @@ struct observation {
     /* The boot time until which an observing predecessor may have admitted connections, or 0 if they are closed. */
     int64_t predecessor_ms;
     int64_t reset_ms; /* The boot time at which a reset of the connections began, or 0 if none is in progress. */
-    /* The reset at the start must be repeated, because the proxy may have failed open until the listeners started. */
+    /* The connections must be listed again, because the proxy may have failed open until the listeners started. */
     bool repeats_reset;
     bool is_stopped;
+    atomic_bool awaits_first_check; /* The agent has observed since its first start, and has received no check. */
+    /* Boot times: of observation_load, of the latest tick, and of the latest tick that did not follow a pause. */
+    int64_t started_us, tick_us, running_us;
+    int64_t loss_log_us; /* No lost check is logged before this boot time. */
     int64_t quiet_ms;
     char subjects[LIMIT_PRESENTER_BYTES + 1]; /* Separated by spaces. */
     bool lists_subjects;                      /* `subjects` is complete. */
@@ -63,6 +74,8 @@ static lapse_result parse_line(void *arg, struct slice value, unsigned number, s
                    value_parse_hex(text, observation->id.bytes, sizeof observation->id.bytes);
     } else if (slice_equal(key, slice_str("observer"))) {
         is_valid = observation->follows_observer = true;
+    } else if (slice_equal(key, slice_str("unchecked"))) {
+        is_valid = observation->awaits_first_check = true;
     } else if (slice_equal(key, slice_str("resource"))) {
         is_valid = lapse_is_ok(resource_validate(value, true, NULL)) && slice_to_cstr(value, text, sizeof text);
         if (is_valid)
@@ -88,6 +101,8 @@ static void save_state(struct observation *observation)
     buf_init(&content, FILE_BYTES);
     CHECK(lapse_is_ok(buf_printf(&content, "id %s\n%s", id,
                                  observation->observes || observation->predecessor_ms != 0 ? "observer\n" : "")));
+    if (observation->awaits_first_check)
+        CHECK(lapse_is_ok(buf_printf(&content, "unchecked\n")));
     for (uint32_t i = 0; i < observation->resources.n; i++)
         CHECK(lapse_is_ok(buf_printf(&content, "resource %s\n", observation->resources.entries[i].pattern)));
     if (observation->is_stopped && observation->lists_subjects)
@@ -137,6 +152,10 @@ static void publish_state(struct observation *observation)
         log_warn("the proxy may only observe; revocations exit with code 7 until it sends unmarked checks");
     else if (!is_active && observation->is_active)
         log_info("the proxy enforces, and no resource is observed any longer");
+    if (is_active != observation->is_active) {
+        observation->tick_us = observation->running_us = clock_boot_us();
+        guard_withhold_reports_from(observation->guard, is_active ? observation->running_us + PAUSE_US : 0);
+    }
     observation->is_active = is_active;
     if (random_id_is_zero(&observation->id))
         return;
@@ -156,9 +175,22 @@ static void settle_connections(struct observation *observation, int64_t time_ms)
 
 /* --- Checks ------------------------------------------------------------------------------------------------------- */
 
+static void note_first_check(struct observation *observation)
+{
+    CHECK(pthread_mutex_lock(&observation->lock) == 0);
+    observation->awaits_first_check = false;
+    guard_record_gap(observation->guard, REASON_NO_CHECKS, observation->started_us);
+    save_state(observation);
+    CHECK(pthread_mutex_unlock(&observation->lock) == 0);
+}
+
 void observation_note_check(struct observation *observation, const struct agent_check_request *check, bool is_marked)
 {
-    if (observation == NULL || check->subtree[0] == '\0' || !(is_marked || observation->is_active))
+    if (observation == NULL)
+        return;
+    if (observation->awaits_first_check)
+        note_first_check(observation);
+    if (check->subtree[0] == '\0' || !(is_marked || observation->is_active))
         return;
     const bool is_known = lapse_is_ok(resource_validate(slice_str(check->resource), false, NULL));
     CHECK(pthread_mutex_lock(&observation->lock) == 0);
@@ -186,6 +218,27 @@ void observation_note_subject(struct observation *observation, const char *name)
         if (observation->is_stopped) /* A handover does not wait indefinitely for the last checks. */
             save_state(observation);
         report_state(observation);
+    }
+    CHECK(pthread_mutex_unlock(&observation->lock) == 0);
+}
+
+void observation_note_loss(struct observation *observation, const char *cause)
+{
+    if (!observation_is_active(observation))
+        return;
+    const int64_t now_us = clock_boot_us();
+    CHECK(pthread_mutex_lock(&observation->lock) == 0);
+    if (observation->is_active && observation->lists_subjects) {
+        observation->lists_subjects = false;
+        if (observation->is_stopped)
+            save_state(observation);
+        report_state(observation);
+    }
+    guard_record_gap(observation->guard, REASON_CHECKS_LOST, observation->running_us - CHECK_TIMEOUT_US);
+    if (now_us >= observation->loss_log_us) {
+        log_warn("observed checks were lost, so the denials are incomplete, and locks of subjects exit with code 7",
+                 LOG_STR("cause", cause));
+        observation->loss_log_us = now_us + LOSS_LOG_US;
     }
     CHECK(pthread_mutex_unlock(&observation->lock) == 0);
 }
@@ -219,6 +272,20 @@ static void begin_reset(struct observation *observation, int64_t now_ms)
     CHECK(pthread_mutex_unlock(&observation->lock) == 0);
 }
 
+/* After a pause, the guard's thread could confirm a lock before the listeners have read the checks of that pause. The
+ * guard therefore withholds its reports until the process has run for a whole tick. The caller holds the lock. */
+static void note_running(struct observation *observation)
+{
+    const int64_t now_us = clock_boot_us();
+    if (now_us - observation->tick_us < PAUSE_US) {
+        observation->running_us = now_us;
+        guard_withhold_reports_from(observation->guard, now_us + PAUSE_US);
+    }
+    observation->tick_us = now_us;
+    if (observation->awaits_first_check)
+        guard_record_gap(observation->guard, REASON_NO_CHECKS, observation->started_us);
+}
+
 void observation_tick(struct observation *observation)
 {
     if (observation == NULL || !observation->is_active)
@@ -227,6 +294,8 @@ void observation_tick(struct observation *observation)
     if (!observation->observes && observation->connections != NULL)
         begin_reset(observation, now_ms);
     CHECK(pthread_mutex_lock(&observation->lock) == 0);
+    if (observation->is_active) /* A check may have ended the observation meanwhile. */
+        note_running(observation);
     if (observation->observes) { /* The next enforcing agent closes all connections. */
         settle_connections(observation, now_ms - QUIET_MS);
     } else if (observation->connections == NULL) {
@@ -254,6 +323,7 @@ struct observation *observation_load(const struct agent_config *config)
     CHECK(pthread_mutex_init(&observation->lock, NULL) == 0);
     observation->observes = config->mode == AGENT_OBSERVES;
     observation->quiet_ms = QUIET_MS;
+    observation->started_us = clock_boot_us();
     for (uint32_t i = 0; i < config->n_scope; i++) /* The cluster rejects the registration of a larger scope. */
         (void)observed_scope_add(observation->scope, slice_str(config->scope[i]));
     if (config->point.state_directory[0] != '\0') {
@@ -268,6 +338,8 @@ struct observation *observation_load(const struct agent_config *config)
         observe_scope(observation);
     }
     observation->lists_subjects |= !observation->follows_observer && observation->resources.n == 0;
+    observation->awaits_first_check =
+        observation->observes && (observation->awaits_first_check || result.code == LAPSE_NOT_FOUND);
     if (observation->observes)
         observe_scope(observation);
     else if (observation->follows_observer)
@@ -296,11 +368,15 @@ void observation_start(struct observation *observation, struct lapse_guard *guar
     CHECK(pthread_mutex_unlock(&observation->lock) == 0);
 }
 
-void observation_stop(struct observation *observation, bool successor_observes)
+void observation_stop(struct observation *observation, bool successor_observes, bool is_handover)
 {
     if (observation == NULL || observation->guard == NULL)
         return;
     CHECK(pthread_mutex_lock(&observation->lock) == 0);
+    if (observation->is_active && !is_handover)
+        observation->lists_subjects = false;
+    if (observation->awaits_first_check)
+        guard_record_gap(observation->guard, REASON_NO_CHECKS, observation->started_us);
     if (successor_observes && !observation->observes) {
         observe_scope(observation);
         publish_state(observation);

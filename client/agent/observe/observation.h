@@ -11,6 +11,8 @@
 
 #include "client/agent/config/config.h"
 
+#define OBSERVATION_TICK_MS 500
+
 struct observation;
 
 /* Reads the state of the previous process, and writes nothing. An unreadable file is logged, and then counts as an
@@ -21,8 +23,8 @@ bool observation_follows_observer(const struct observation *observation);
 /* Returns true if a resource is observed. */
 bool observation_is_active(const struct observation *observation);
 /* Saves and reports the state. Call it once, before the first check and before the guard registers. Borrows `guard`,
- * and `connections`, which is NULL if the agent closes none. `resets` means that connections_start will close all
- * existing connections. */
+ * and `connections`, which is NULL if the agent closes none. `resets` means that the start closes all existing
+ * connections. */
 void observation_start(struct observation *observation, struct lapse_guard *guard, struct connections *connections,
                        bool resets);
 /* Notes the maps that apply from now on. */
@@ -31,12 +33,16 @@ void observation_set_maps(struct observation *observation, const struct agent_ma
 void observation_note_check(struct observation *observation, const struct agent_check_request *check, bool is_marked);
 /* Records a principal whose request was observed. Ignores an invalid name, which no lock can have. */
 void observation_note_subject(struct observation *observation, const char *name);
-/* Ends the observation of switched resources, and closes their connections first. Call it regularly on the main thread,
- * after connections_start. */
+/* Records that a proxy has sent or dropped a check that the agent will never decide. While a resource is observed, this
+ * is a gap in the denials, and makes the list of subjects incomplete. `cause` is logged. */
+void observation_note_loss(struct observation *observation, const char *cause);
+/* Ends the observation of switched resources, and closes their connections first. Call it on the main thread, first
+ * between the start of the listeners and connections_start, and then every OBSERVATION_TICK_MS. */
 void observation_tick(struct observation *observation);
-/* Saves the subjects for the next process. Call it once after the last check, and before the guard is closed. With
- * `successor_observes`, it also reports the whole scope, because that process permits requests before it registers. */
-void observation_stop(struct observation *observation, bool successor_observes);
+/* Saves the state for the next process. Call it once after the last check, and before the guard is closed. With
+ * `successor_observes`, it also reports the whole scope, because that process permits requests before it registers.
+ * Unless `is_handover`, the listeners close, so the list of subjects becomes incomplete. */
+void observation_stop(struct observation *observation, bool successor_observes, bool is_handover);
 void observation_free(struct observation *observation);
 
 #endif

@@ -34,10 +34,11 @@ struct denial_gaps {
     struct point *points; /* A hash table. */
 };
 
-enum cause { CAUSE_DROPPED, CAUSE_LOST, CAUSE_ABSENT, CAUSE_SILENT, CAUSE_TOO_OLD };
+enum cause { CAUSE_NOT_STARTED, CAUSE_DROPPED, CAUSE_LOST, CAUSE_ABSENT, CAUSE_SILENT, CAUSE_TOO_OLD };
 static const struct {
     const char *name, *words;
 } causes[] = {
+    [CAUSE_NOT_STARTED] = {"POINT_NOT_STARTED", "had not been started yet"},
     [CAUSE_DROPPED] = {"RECORDS_DROPPED", "has sent reports that were lost, or are stored at an unavailable node"},
     [CAUSE_LOST] = {"POINT_LOST", "stopped before it had sent its last report, or that report was lost"},
     [CAUSE_ABSENT] = {"POINT_ABSENT", "was not running"},
@@ -187,6 +188,15 @@ static bool add_gap(const struct denial_gaps *gaps, const struct point *point, e
     return from_ms < until_ms;
 }
 
+/* Appends the time before the point's first start. Its proxy may have served requests then, even if another point has
+ * the same scope. */
+static void list_initial_gap(const struct denial_gaps *gaps, const struct point *point, json_t *list)
+{
+    const int64_t started_ms = point->n == 0 ? point->first_ms : min_i64(point->first_ms, point->reports[0].started_ms);
+    if (gaps->since_ms < started_ms)
+        (void)add_gap(gaps, point, CAUSE_NOT_STARTED, gaps->since_ms, started_ms, list);
+}
+
 /* Appends the gaps between `previous`, which is NULL for the first report, and `report`. */
 static void list_gaps_before(const struct denial_gaps *gaps, const struct point *point,
                              const struct lapse_denial_progress *previous, const struct lapse_denial_progress *report,
@@ -222,12 +232,18 @@ static bool list_final_gap(const struct denial_gaps *gaps, const struct point *p
 uint32_t denial_gaps_list(struct denial_gaps *gaps, json_t *list)
 {
     uint32_t lease_ms = 0;
+    int64_t guarded_ms = gaps->since_ms; /* From this time on, the cluster expects no point. */
     for (struct point *point = gaps->points; point != NULL; point = point->hh.next) {
         merge_reports(point);
+        list_initial_gap(gaps, point, list);
+        guarded_ms = max_i64(guarded_ms, point->is_absent ? INT64_MAX : point->ended_ms);
         for (size_t i = 0; i < point->n; i++)
             list_gaps_before(gaps, point, i == 0 ? NULL : &point->reports[i - 1], &point->reports[i], list);
         if (list_final_gap(gaps, point, list))
             lease_ms = max_u32(lease_ms, point->connected_lease_ms);
     }
+    if (guarded_ms < gaps->until_ms)
+        json_array_append_new(
+            list, denial_gap_new("", "NO_POINT", guarded_ms, gaps->until_ms, "no enforcement point was running"));
     return lease_ms;
 }

@@ -1,7 +1,7 @@
 /* Finds the parts of a period for which denials may be missing. The counts of an enforcement point are complete only
  * where the nodes have its unbroken sequence of reports (lapse.v1.DenialProgress):
  *
- *   one ID:   registered --- reports --- ==lost== --- reports --- ==crashed== ==absent== --- reports --- ==silent== now
+ *   one ID:   ==not started== reports ==lost== reports ==crashed== ==absent== reports ==silent== now
  *
  * All times are cluster times. This module performs no I/O. */
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_DENIAL_GAPS_H
@@ -26,8 +26,9 @@ void denial_gaps_add_progress(struct denial_gaps *gaps, const struct lapse_denia
 /* Returns whether a point with this ID has guarded the resource in the period. */
 bool denial_gaps_has_point(const struct denial_gaps *gaps, const char *id);
 
-/* Appends the gaps of all points to the array `list`, as results of denial_gap_new. Returns the longest lease of the
- * connected points whose next report is needed, in milliseconds, or 0 if there is none. */
+/* Appends the gaps of all points to the array `list`, as results of denial_gap_new, and the time after the last point
+ * was removed. Returns the longest lease of the connected points whose next report is needed, in milliseconds, or 0 if
+ * there is none. */
 uint32_t denial_gaps_list(struct denial_gaps *gaps, json_t *list);
 /* Returns a new gap like use_gap_new, with the additional member "until_ms". */
 json_t *denial_gap_new(const char *point, const char *cause, int64_t from_ms, int64_t until_ms, const char *words);

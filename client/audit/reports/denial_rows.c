@@ -13,6 +13,13 @@
 /* A resource of this length may have been truncated at a character boundary. */
 #define TRUNCATED_RESOURCE_MIN (LIMIT_RESOURCE - 3)
 
+/* Returns true if a refusal with this reason stands for a gap. A point has one row for each such reason. */
+static bool is_gap(const char *reason)
+{
+    return strcmp(reason, REASON_OVERFLOW) == 0 || strcmp(reason, REASON_CHECKS_LOST) == 0 ||
+           strcmp(reason, REASON_NO_CHECKS) == 0;
+}
+
 /* The table is an object, whose keys identify its rows. */
 json_t *denial_rows_new(void)
 {
@@ -48,10 +55,9 @@ static void set_number(json_t *row, const char *member, int64_t value)
 
 void denial_rows_add(json_t *table, const struct lapse_refusal *refusal)
 {
-    const bool is_overflow = strcmp(refusal->reason, REASON_OVERFLOW) == 0;
-    json_t *parts = is_overflow ? json_pack("[s]", refusal->point)
-                                : json_pack("[ssssb]", refusal->subject, refusal->resource, refusal->action,
-                                            refusal->reason, refusal->observed);
+    json_t *parts = is_gap(refusal->reason) ? json_pack("[ss]", refusal->point, refusal->reason)
+                                            : json_pack("[ssssb]", refusal->subject, refusal->resource, refusal->action,
+                                                        refusal->reason, refusal->observed);
     char *key = json_dumps(parts, JSON_COMPACT);
     CHECK(key != NULL);
     if (json_object_get(table, key) == NULL)
@@ -60,7 +66,7 @@ void denial_rows_add(json_t *table, const struct lapse_refusal *refusal)
     free(key);
     json_decref(parts);
 
-    const char *counter = refusal->terminated && !is_overflow ? "terminated" : "denied";
+    const char *counter = refusal->terminated && !is_gap(refusal->reason) ? "terminated" : "denied";
     int64_t sum;
     set_number(row, counter,
                __builtin_add_overflow(audit_number(row, counter), refusal->count, &sum) ? INT64_MAX : sum);
@@ -87,14 +93,21 @@ static int compare_entries(const void *a, const void *b)
     return one->total != other->total ? (one->total > other->total ? -1 : 1) : strcmp(one->key, other->key);
 }
 
-static json_t *create_overflow_gap(const json_t *row)
+static json_t *create_gap(const json_t *row, int64_t since_ms, int64_t until_ms)
 {
     char words[160];
+    const char *reason = audit_text(row, "reason");
     const char *point = json_string_value(json_array_get(json_object_get(row, "points"), 0));
-    (void)snprintf(words, sizeof words, "%s too many distinct denials, so the rows omit %lld denial%s",
-                   *point == '\0' ? "the enforcement points had" : "had", (long long)audit_number(row, "denied"),
-                   audit_plural(audit_number(row, "denied")));
-    return denial_gap_new(point, REASON_OVERFLOW, audit_number(row, "first_ms"), audit_number(row, "last_ms"), words);
+    if (strcmp(reason, REASON_OVERFLOW) == 0)
+        (void)snprintf(words, sizeof words, "%s too many distinct denials, so the rows omit %lld denial%s",
+                       *point == '\0' ? "the enforcement points had" : "had", (long long)audit_number(row, "denied"),
+                       audit_plural(audit_number(row, "denied")));
+    else
+        (void)snprintf(words, sizeof words, "%s",
+                       strcmp(reason, REASON_NO_CHECKS) == 0 ? "had not yet received any check from its proxy"
+                                                             : "missed checks that its proxy abandoned or dropped");
+    return denial_gap_new(point, reason, max_i64(audit_number(row, "first_ms"), since_ms),
+                          min_i64(audit_number(row, "last_ms"), until_ms == 0 ? INT64_MAX : until_ms), words);
 }
 
 json_t *denial_rows_list(json_t *table, int64_t since_ms, int64_t until_ms, json_t *gaps)
@@ -107,8 +120,8 @@ json_t *denial_rows_list(json_t *table, int64_t since_ms, int64_t until_ms, json
         const bool is_approximate =
             audit_number(row, "first_ms") < since_ms || (until_ms != 0 && audit_number(row, "last_ms") >= until_ms);
         json_object_set_new(row, "approximate", json_boolean(is_approximate));
-        if (strcmp(audit_text(row, "reason"), REASON_OVERFLOW) == 0)
-            json_array_append_new(gaps, create_overflow_gap(row));
+        if (is_gap(audit_text(row, "reason")))
+            json_array_append_new(gaps, create_gap(row, since_ms, until_ms));
         else
             entries[n++] = (struct entry){total_of(row), key, row};
     }

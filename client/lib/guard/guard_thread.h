@@ -84,6 +84,12 @@ void guard_record_denial(struct lapse_guard *guard, const struct lapse_guard_que
                          const struct lapse_guard_decision *decision, const char *reason, bool is_observed);
 /* Like guard_record_denial, for the termination of a session that is not closed yet. */
 void guard_record_termination(struct lapse_guard_session *session, const char *reason, bool is_observed);
+/* Records that the program may have missed denials from the boot time `since_us` until now. `reason` is
+ * REASON_CHECKS_LOST or REASON_NO_CHECKS. Any thread may call this function. */
+void guard_record_gap(struct lapse_guard *guard, const char *reason, int64_t since_us);
+/* Makes the guard withhold its receipts and its reports of denials from the boot time `time_us` on, because the program
+ * may then have unread checks. Each call replaces the time, and 0 removes it. Any thread may call this function. */
+void guard_withhold_reports_from(struct lapse_guard *guard, int64_t time_us);
 /* Returns the outages so far, including one in progress. Any thread may call this function. */
 struct guard_outages guard_get_outages(struct lapse_guard *guard);
 /* Records that a user within its share was rejected, because other users have filled a capacity of the program. The

@@ -13,6 +13,7 @@ import re
 import signal
 import socket
 import threading
+import time
 
 from tests.e2e.agent import conformance, path_spellings
 from tests.e2e.agent.conformance import EXIT_NOT_ENDED, is_stream_open
@@ -24,6 +25,10 @@ from tests.support.stages import GUIDE, SITE
 RESET = "reset"
 # A pause of the agent that is well below the one second for which the proxies wait for a marked check.
 PAUSE_S = 0.25
+# A pause after which the proxies have abandoned their checks.
+LONG_PAUSE_S = 1.3
+# More checks than any proxy leaves pending.
+BURST = 300
 # These requests are sent once while the site is observed, and once while it is enforced.
 SAMPLE = (
     *(("dev3", "GET", path) for path in ("/", "/admin", "/cart;jsessionid=1A")),
@@ -68,7 +73,7 @@ class StreamingApplication(Application):
 
         do_POST = do_OPTIONS = do_CONNECT = do_GET
 
-    request_queue_size = 128
+    request_queue_size = 2 * BURST
 
     def __init__(self):
         self.requests, self.identities, self.is_stopping = [], set(), threading.Event()
@@ -249,6 +254,8 @@ class Rollout:
         self.assert_served("lost quorum")
         for node in self.cluster.nodes[1:]:
             node.resume()
+        self.wait_for_checks("NO_GRANT")
+        self.lose_checks()
 
         self.agent.send(signal.SIGSTOP)
         self.assert_served("frozen agent")
@@ -265,8 +272,10 @@ class Rollout:
     def predict_denials(self):
         """Returns the would-be denials of SAMPLE. A short pause of the agent must not lose any check."""
         # HAProxy retries a check for 3 s, so the agent can receive the one that dev3 caused before its first start.
+        # lose_checks has caused the rows of dev4, and those of callers that had closed their TCP connection.
         before = self.list_denials(True)
-        assert [key[0] for key in before.elements()] in ([], ["user:dev3"]), before
+        others = [key[0] for key in before.elements() if key[0] != "user:dev4" and key[-1] != "FOREIGN_CALLER"]
+        assert others in ([], ["user:dev3"]), before
         self.agent.send(signal.SIGSTOP)
         threading.Timer(PAUSE_S, self.agent.send, [signal.SIGCONT]).start()
         assert not self.send_sample()
@@ -274,6 +283,28 @@ class Rollout:
         eventually("the denials are listed", lambda: (self.list_denials(True) - before).total() >= denied, pause_s=0.2)
         assert "user:dev3" in self.follow("## 3. Find the users who would be denied", "denials")
         return self.list_denials(True) - before
+
+    def lose_checks(self):
+        """Sends a burst of requests as dev4, and one during a long pause. Each must be counted, or be in a gap."""
+        for n_requests, pause_s in (BURST, 0), (1, LONG_PAUSE_S):
+            before, began_ms = self.list_denials(True).total(), time.time() * 1000
+            with contextlib.ExitStack() as stack:
+                address = "127.0.0.1", self.port
+                clients = [stack.enter_context(socket.create_connection(address)) for _ in range(n_requests)]
+                request = conformance.encode_http1("GET / HTTP/1.1", credentials("dev4").items())
+                self.agent.send(signal.SIGSTOP)
+                for client in clients:
+                    client.sendall(request)
+                time.sleep(max(pause_s, PAUSE_S))
+                self.agent.send(signal.SIGCONT)
+
+                def is_accounted_for(expected=before + n_requests, began_ms=began_ms):
+                    gaps = json.loads(self.cluster.output("operator", "denials", "--output", "json"))["gaps"]
+                    is_lost = any(gap["cause"] == "CHECKS_LOST" and gap["until_ms"] > began_ms for gap in gaps)
+                    return is_lost or self.list_denials(True).total() >= expected
+
+                eventually(f"{n_requests} checks are counted or lost", is_accounted_for, pause_s=0.2)
+            self.assert_served("checks are lost")
 
     def enforce_one_path(self):
         heading, stream = "## 4. Enforce one path", self.open_stream("dev2", "/admin/stream")
@@ -284,8 +315,7 @@ class Rollout:
         other = self.open_stream("dev2", "/stream")
         eventually("the old stream is closed", lambda: not is_stream_open(*stream))
         self.wait_for_admin()
-        # The starting agent resets the connections in two passes, and a client can reconnect between them.
-        self.assert_served("the agent is switched", resets=2)
+        self.assert_served("the agent is switched", resets=1)
         assert re.findall(r"(?m)^HTTP/1.1 (\d+)", self.follow(heading, "curl")) == ["403", "200"]
 
         grant = self.grant("dev2")

@@ -10,6 +10,7 @@ import grpc
 import pytest
 
 from tests.e2e.agent import envoy
+from tests.support import aged_state
 from tests.support.harness import LAPSE, Cluster, eventually, free_ports, run
 from tests.support.observed_site import MAPS, Site
 from tests.support.proxies import fetch
@@ -126,14 +127,35 @@ def test_G5_no_command_succeeds_for_access_that_is_only_observed(cluster):
         (exposure,) = cluster.call("operator", "Enforcement", "ListExposures").exposures
         assert "still reports it" in site.run("exposures", "resolve", exposure.id, code=10).text
 
+        site.agent.send(signal.SIGUSR2)
+        eventually("the agent has restarted", lambda: "pause_ms=" in site.agent.log())
+        eventually("one instance is left", lambda: [each.can_serve for each in site.list_instances()] == [True])
+        lock(site, "seen1", NOT_ENDED)
+        lock(site, "unseen3", 0)
         site.agent.stop()
         revoke_new_grant(site, NOT_ENDED, "wiki/home", "--until", "received")
         lock(site, "unseen3", NOT_ENDED)
         site.start()
-        lock(site, "seen1", NOT_ENDED)
-        lock(site, "unseen3", 0)
+        lock(site, "unseen3", NOT_ENDED)  # The proxy may have served that user while the agent was stopped.
+
+
+def test_G5_no_lock_succeeds_after_an_observing_agent_was_killed(cluster):
+    with open_site(cluster, "killed", "observe") as site:
+        site.start()
         site.restart("observe", signal.SIGKILL)
-        lock(site, "unseen3", NOT_ENDED)
+        lock(site, "unseen", NOT_ENDED)
+
+
+def test_a_running_agent_reports_its_observation_when_the_feature_level_is_raised():
+    class OlderCluster(Cluster):
+        init = aged_state.init_at_previous_level
+
+    with OlderCluster(nodes=1) as cluster, Site(cluster, "raised", "observe") as site:
+        site.start()
+        assert not site.list_observed()
+        cluster.lapse("operator", "cluster", "upgrade")
+        eventually("the agent has received the new level", lambda: site.list_observed() == ["web/raised/*"])
+        revoke_new_grant(site, NOT_ENDED, "wiki/home", "--until", "received")
 
 
 def test_switching_the_proxy_and_then_the_agent_resets_once_and_enforces(cluster):

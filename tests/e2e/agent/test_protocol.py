@@ -178,7 +178,7 @@ class Protocol(unittest.TestCase):
 
         # The agent's own errors list its paths and fields.
         paths = re.findall(r"/[\w/]+", self.call(404, "GET", "/unknown")["message"])
-        self.assertEqual(set(paths), set(PATHS) | {"/auth", "/denial", "/observe"})
+        self.assertEqual(set(paths), set(PATHS) | {"/auth", "/denial", "/observe", "/observe/dropped"})
         fields = self.call(400, "POST", CHECK, {"unknown": 1})["message"].partition("accepted: ")[2].split(", ")
         self.assertEqual(set(fields), set(SCHEMAS["Check"]["properties"]))
         page = (ROOT / REFERENCE).read_text()

@@ -269,7 +269,10 @@ class Calls(WithCluster):
         shown = self.console("auditor").ask("/console/denials?resource=web/*&from=-1h").json
         listed = json.loads(self.cluster.output("auditor", "denials", "--resource", "web/*", "--output", "json"))
         self.assertEqual([row["denied"] for row in shown["denials"]], [3])
-        self.assertEqual((shown["denials"], shown["gaps"]), (listed["denials"], listed["gaps"]))
+        self.assertEqual(shown["denials"], listed["denials"])
+        causes = [[(gap["point"], gap["cause"]) for gap in document["gaps"]] for document in (shown, listed)]
+        self.assertEqual(*causes)
+        self.assertIn(("denying", "POINT_LOST"), causes[0])
         self.assertEqual(self.console("dev2").ask("/console/denials").status, 403)
 
     def test_evidence_and_reports_as_pages_and_as_documents(self):

@@ -45,6 +45,16 @@ void guard_record_termination(struct lapse_guard_session *session, const char *r
     (void)session, (void)reason, (void)is_observed;
 }
 
+void guard_record_gap(struct lapse_guard *guard, const char *reason, int64_t since_us)
+{
+    (void)guard, (void)reason, (void)since_us;
+}
+
+void guard_withhold_reports_from(struct lapse_guard *guard, int64_t time_us)
+{
+    (void)guard, (void)time_us;
+}
+
 void guard_register(struct lapse_guard *guard)
 {
     (void)guard;

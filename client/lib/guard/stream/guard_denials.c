@@ -6,6 +6,7 @@
  * stay in the table until the outage is over. Reports are not acknowledged or repeated. DenialProgress numbers the rows
  * instead, so that a reader detects every loss. */
 #include "base/minmax.h"
+#include "client/lib/guard/guard_thread.h"
 #include "client/lib/guard/stream/guard_loop.h"
 #include "client/lib/guard/view/guard_refusals.h"
 #include "proto/lapse/v1/enforcement.pb.h"
@@ -26,6 +27,21 @@ void guard_denials_init(struct lapse_guard *guard, bool is_inherited)
 {
     guard->loop->denials =
         (struct guard_denials){.progress.inherited = is_inherited, .started_us = guard_now_us(guard)};
+}
+
+void guard_record_gap(struct lapse_guard *guard, const char *reason, int64_t since_us)
+{
+    const int64_t now_us = guard_now_us(guard);
+    const struct guard_denial gap = {
+        .reason = slice_str(reason), .is_observed = true, .duration_us = max_i64(now_us - since_us, 0)};
+    guard_refusals_count(guard->refusals, &gap, now_us);
+}
+
+void guard_withhold_reports_from(struct lapse_guard *guard, int64_t time_us)
+{
+    const int64_t previous_us = atomic_exchange(&guard->loop->denials.withhold_us, time_us);
+    if (previous_us != 0 && guard_now_us(guard) >= previous_us)
+        guard_wake(guard);
 }
 
 void guard_denials_on_pong(struct lapse_guard *guard, const struct guard_pong *pong)
@@ -67,7 +83,8 @@ void guard_denials_send(struct lapse_guard *guard, int64_t now_us, bool is_closi
     struct lapse_denial_progress *progress = &denials->progress;
     struct guard_sender *sender = &guard->loop->stream.sender;
     struct guard_refusal row;
-    const bool is_due = sender->may_report_denials && now_us >= denials->earliest_us && guard_may_send(guard);
+    const bool is_due = sender->may_report_denials && now_us >= denials->earliest_us && guard_may_send(guard) &&
+                        !guard_withholds_reports(guard);
     sender->may_report_denials = false;
     if (!is_due && !is_closing)
         return;

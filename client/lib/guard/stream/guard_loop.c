@@ -153,7 +153,7 @@ static void run_iteration(struct lapse_guard *guard)
         guard_publish(guard);
     int64_t due_us = check_sessions(guard);
     report_state(guard, now_us);
-    if (!lacks_observation(guard))
+    if (!lacks_observation(guard) && !guard_withholds_reports(guard))
         guard_state_receive(&guard->writer->state);
     run_session_callbacks(guard);
     confirm_sessions(guard);

@@ -36,6 +36,8 @@ struct guard_denials {
     int64_t sent_ms;     /* Cluster time of the latest report. */
     int64_t earliest_us; /* No report is sent before this time. */
     int64_t idle_us;     /* From this time on, even an empty report is sent. */
+    /* The argument of guard_withhold_reports_from. Any thread may access this member. */
+    _Atomic(int64_t) withhold_us;
 };
 
 struct guard_loop {
@@ -63,6 +65,12 @@ struct guard_loop {
 static inline int64_t guard_lease_us(const struct lapse_guard *guard)
 {
     return (int64_t)guard->loop->lease_ms * 1000;
+}
+
+static inline bool guard_withholds_reports(const struct lapse_guard *guard)
+{
+    const int64_t withhold_us = guard->loop->denials.withhold_us;
+    return withhold_us != 0 && guard_now_us(guard) >= withhold_us;
 }
 
 /* --- guard_loop.c ------------------------------------------------------------------------------------------------- */

@@ -150,7 +150,7 @@ void guard_refusals_count(struct guard_refusals *refusals, const struct guard_de
     uint32_t i = find_row(set, hash);
     if (i == ROWS)
         i = add_row(set, denial, hash, (uint8_t)(subject / LIMIT_GUARD_REFUSAL_SETS % SHARES));
-    add_count(&set->ring->totals[i], &(struct guard_refusal_count){1, now_us, now_us});
+    add_count(&set->ring->totals[i], &(struct guard_refusal_count){1, now_us - denial->duration_us, now_us});
     CHECK(pthread_mutex_unlock(&set->lock) == 0);
 }
 

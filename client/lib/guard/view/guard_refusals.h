@@ -16,6 +16,7 @@
 struct guard_denial {
     struct slice subject, resource, action, reason, grant;
     bool is_observed, is_termination; /* As in lapse.v1.Refusal. */
+    int64_t duration_us;              /* For a gap, how long before now it began. */
 };
 
 struct guard_refusal_count {

@@ -22,7 +22,7 @@ class Denials(Pages):
         cluster = self.cluster_of(1)
         auditor = self.visitor(cluster, "auditor")
         auditor.press("Denials")
-        auditor.sees("No denials")
+        auditor.sees("No denial is recorded", "no enforcement point was running")
         with Point(cluster, "edge-1", scope=["web/*"]) as point:
             for denial in DENIALS:
                 point.send(refusal={"action": "read"} | denial)

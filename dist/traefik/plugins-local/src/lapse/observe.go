@@ -12,6 +12,7 @@ const maxObservations = 256
 
 var (
 	observations = make(chan struct{}, maxObservations)
+	dropReports  = make(chan struct{}, 1)
 	agentClient  = &http.Client{
 		Timeout: time.Second,
 		// The agent closes an idle connection after 75 seconds.
@@ -27,6 +28,10 @@ func newObserver(next http.Handler, url string) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
+	dropReport, err := http.NewRequest(http.MethodGet, url+"/dropped", nil)
+	if err != nil {
+		return nil, err
+	}
 	return http.HandlerFunc(func(writer http.ResponseWriter, request *http.Request) {
 		check := template.Clone(template.Context())
 		check.Header.Set("X-Forwarded-Method", request.Method)
@@ -35,20 +40,30 @@ func newObserver(next http.Handler, url string) (http.Handler, error) {
 		check.Header.Set("X-Forwarded-For", request.Header.Get("X-Real-IP"))
 		check.Header.Set("X-Forwarded-User", request.Header.Get("X-Forwarded-User"))
 		check.Header.Set("X-Client-Connection", request.Header.Get("X-Client-Connection"))
-		select {
-		case observations <- struct{}{}:
-			go sendCheck(check)
-		default:
+		if !startRequest(check, observations) {
+			// The report makes the agent record a gap. One pending report is enough.
+			startRequest(dropReport, dropReports)
 		}
 		next.ServeHTTP(writer, request)
 	}), nil
 }
 
-// sendCheck sends one check, ignores the result, and frees the check's slot in observations.
-func sendCheck(check *http.Request) {
-	if response, err := agentClient.Do(check); err == nil {
+// startRequest sends the request in the background. It returns false if slots is full.
+func startRequest(request *http.Request, slots chan struct{}) bool {
+	select {
+	case slots <- struct{}{}:
+		go sendRequest(request, slots)
+		return true
+	default:
+		return false
+	}
+}
+
+// sendRequest sends one request, ignores the result, and frees the request's slot.
+func sendRequest(request *http.Request, slots chan struct{}) {
+	if response, err := agentClient.Do(request); err == nil {
 		_, _ = io.Copy(io.Discard, response.Body)
 		_ = response.Body.Close()
 	}
-	<-observations
+	<-slots
 }

@@ -78,7 +78,8 @@ Test(denial_gaps, every_lost_report_with_a_denial_is_a_gap_and_no_other)
 Test(denial_gaps, an_older_point_is_a_gap_only_in_its_scope_and_while_it_ran)
 {
     const struct lapse_point point = build_point(6);
-    const char *const cases[][2] = {{"web/wiki", "POINT_TOO_OLD 200-500;"}, {"db/*", ""}};
+    const char *const cases[][2] = {{"web/wiki", "POINT_TOO_OLD 200-500;NO_POINT 500-900;"},
+                                    {"db/*", "NO_POINT 200-900;"}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct denial_gaps *gaps = denial_gaps_new(cases[i][0], 200000, NOW);
         denial_gaps_add_point(gaps, &point, 500000);
@@ -86,11 +87,26 @@ Test(denial_gaps, an_older_point_is_a_gap_only_in_its_scope_and_while_it_ran)
     }
 }
 
+Test(denial_gaps, the_time_before_a_first_start_is_a_gap_but_not_that_before_a_later_registration)
+{
+    const char *const expected[] = {"POINT_NOT_STARTED 50-100;", ""};
+    for (size_t i = 0; i < ARRAY_LEN(expected); i++) {
+        struct denial_gaps *gaps = denial_gaps_new("", i == 0 ? START / 2 : 2 * START, NOW);
+        struct lapse_point point = build_point(7);
+        const struct lapse_denial_progress report = build_report(START, NOW, 0, 9);
+        point.registered_ms = 3 * START;
+        denial_gaps_add_point(gaps, &point, 0);
+        denial_gaps_add_progress(gaps, &report);
+        expect_gaps(gaps, expected[i]);
+    }
+}
+
 Test(denial_gaps, a_point_that_has_stopped_is_a_gap_after_a_crash_or_while_it_is_absent)
 {
-    const char *const expected[] = {"POINT_LOST 400-500;", "", "POINT_LOST 400-900;", "POINT_ABSENT 400-900;"};
+    const char *const expected[] = {"POINT_LOST 400-500;NO_POINT 500-900;", "NO_POINT 500-900;", "POINT_LOST 400-900;",
+                                    "POINT_ABSENT 400-900;"};
     for (size_t i = 0; i < ARRAY_LEN(expected); i++) {
-        struct denial_gaps *gaps = denial_gaps_new("", 1, NOW);
+        struct denial_gaps *gaps = denial_gaps_new("", START, NOW);
         struct lapse_point point = build_point(7);
         struct lapse_denial_progress report = build_report(START, 400000, 0, 9);
         report.last = i % 2 == 1;
