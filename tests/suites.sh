@@ -44,6 +44,7 @@ suite libraft    --all   'tools'       'The simulators with assertions and sanit
 suite coverage   --all   'tools'       'Line coverage of quick and fuzz, with gcovr 8 on PATH' tests/analysis/coverage.sh
 suite analyzer   --all   'build'       'The Clang Static Analyzer on the product' tests/analysis/analyzer.py
 suite peers      --all   'bench build' 'The benchmark against NATS'
+suite asgi       --all   'build npm'   'The Python middleware with each ASGI server, framework and Python version' tests/e2e/frameworks/test_asgi_matrix.py
 suite proxies    --all   'root build'  'All examples, with Caddy, Traefik, Envoy and oauth2-proxy on PATH' tests/e2e/agent/run_proxies.sh
 suite upgrade    --all   'root build npm' 'A rolling upgrade from the previous release, and a rollback' tests/releases/upgrade.sh
 suite clients    --all   'root build npm' 'The Python, Node.js and Go packages, installed outside the source tree' tests/e2e/agent/test_installation.py

@@ -14,7 +14,7 @@ static const struct description descriptions[] = {
     {LAPSE_UNIT_CLIENT_CONNECTION, "each client's connection to the reverse proxy",
      "requests and buffered data, such as uploads and messages, that the proxy has already read"},
     {LAPSE_UNIT_REGISTERED_SESSION, "each registered connection, with its handler and the work attached to it",
-     "work that a handler or its framework has detached"},
+     "work that a handler or its framework has detached, and buffered data unless the server resets the connection"},
     {LAPSE_UNIT_LOGIN_PROCESSES, "the processes of each ssh or sudo session",
      "work handed to a daemon, such as a shared tmux server, cron or a container engine"},
     {LAPSE_UNIT_DATABASE_BACKEND, "each connection through the PostgreSQL proxy, with its backend",

@@ -28,6 +28,11 @@ BATCH_DELAY_S = 0.01  # A report waits this long for further sessions, unless a 
 IP_ADDRESS = re.compile(r"[0-9A-Fa-f.:]{1,45}")
 
 
+def resolve_address(address: str | None) -> Address:
+    """Applies the defaults to the agent's address. Raises ValueError."""
+    return Address(address or os.environ.get("LAPSE_AGENT") or DEFAULT_ADDRESS)
+
+
 class Agent:
     """A program's connection to `lapse agent`, as an asynchronous context manager.
 
@@ -40,7 +45,7 @@ class Agent:
 
     def __init__(self, program: str, address: str | None = None) -> None:
         self._program = program
-        self._address = Address(address or os.environ.get("LAPSE_AGENT") or DEFAULT_ADDRESS)
+        self._address = resolve_address(address)
         self._run_id: str | None = None
         self._stream: asyncio.Transport | None = None  # The connection of the latest event stream.
         self._is_connected = asyncio.Event()
@@ -51,6 +56,7 @@ class Agent:
         self._unreported: list[str] = []  # The names of closed sessions, until the agent has accepted their report.
         self._is_report_due = asyncio.Event()
         self._reporter: asyncio.Task[None] | None = None
+        self._watcher: asyncio.Task[None] | None = None  # Confirms the exits of the program's other workers.
         # Reports have their own connection, so no check delays them.
         self._checks, self._reports = Pool(self._address, CONCURRENT_CHECKS), Pool(self._address, 1)
         self._tasks = Tasks()
@@ -125,7 +131,7 @@ class Agent:
             self._queue_report(session.name, is_urgent=session.termination is not None)
 
     def _terminate_all(self, reason: str, detail: str) -> None:
-        for session in self._sessions.values():
+        for session in tuple(self._sessions.values()):
             session._terminate(reason, detail)
 
     def _post(self, path: bytes, message: Message, pool: Pool | None = None) -> Call:
@@ -183,6 +189,9 @@ class Agent:
         if "program" in event:
             self._run_id = event["program"]
             self._is_connected.set()
+            if self._watcher:
+                self._watcher.cancel()
+            self._watcher = self._tasks.spawn(_names.watch_workers(self._address, event.get("workers", [])))
         for name in event.get("connections", []):
             if name in self._sessions:  # Rule "Close every named connection".
                 self._sessions[name]._terminate(event["reason"], event["detail"])
@@ -191,8 +200,6 @@ class Agent:
         for name in event.get("expiring", []):
             if name in self._sessions:
                 self._sessions[name]._warn(event)
-        for name in event.get("workers", []):
-            self._tasks.spawn(_names.confirm_if_exited(self._address, name))
 
     async def _detect_silence(self) -> None:
         # Rule "Close everything after silence". The timeout continues while the stream is being resumed.

@@ -34,8 +34,8 @@ class Tasks(set[asyncio.Task[None]]):
     """The running background tasks of one owner. The event loop keeps only weak references to them."""
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        """Starts a task that belongs to no session."""
-        task = asyncio.create_task(coroutine, context=contextvars.Context())
+        """Starts a task that belongs to no session. It runs after the caller, even if the loop has eager tasks."""
+        task = asyncio.Task(coroutine, loop=asyncio.get_running_loop(), context=contextvars.Context())
         self.add(task)
         task.add_done_callback(self.discard)
         return task

@@ -18,6 +18,7 @@ from ._http import Address
 
 CONFIRM_TIMEOUT_S = 5  # The agent detects the closed stream of an exited worker within about a second.
 RETRY_INTERVAL_S = 0.2
+WATCH_INTERVAL_S = 1
 
 
 def format_stream_target(role: str, name: str) -> str:
@@ -47,21 +48,24 @@ def reserve(address: Address, program: str) -> tuple[str, socket.socket]:
     return name, lock
 
 
-async def confirm_if_exited(address: Address, name: str) -> None:
-    """Confirms that a worker's connections are closed, if no process holds its name."""
+async def watch_workers(address: Address, names: list[str]) -> None:
+    """Confirms that each of these workers has no connections, as soon as no process holds its name."""
+    while names := [name for name in names if not await _confirm_if_exited(address, name)]:
+        await asyncio.sleep(WATCH_INTERVAL_S)
+
+
+async def _confirm_if_exited(address: Address, name: str) -> bool:
+    """Returns whether the name needs no further attempt."""
     try:
         if (lock := try_lock(address, name)) is None:
-            return
+            return False
         with contextlib.closing(lock):
             async with asyncio.timeout(CONFIRM_TIMEOUT_S):
                 while not await _start_empty_run(address, name):
                     await asyncio.sleep(RETRY_INTERVAL_S)
     except Exception as error:  # noqa: BLE001  # The types depend on the event loop.
-        log.warning(
-            'cannot confirm that the worker "%s" has exited; the next worker will retry: %r',
-            name,
-            error,
-        )
+        log.warning('cannot confirm that the worker "%s" has exited; the next registration retries: %r', name, error)
+    return True
 
 
 async def _start_empty_run(address: Address, name: str) -> bool:

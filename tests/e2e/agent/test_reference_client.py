@@ -1,9 +1,15 @@
 """Tests the properties of the Python package that the rules leave optional, with a real agent."""
 
 import asyncio
+import concurrent.futures
 import contextlib
+import datetime
 import itertools
+import signal
 import socket
+import subprocess
+import sys
+import threading
 import time
 import unittest
 
@@ -12,12 +18,25 @@ import pytest
 import uvloop
 from lapse_session._agent import BATCH_SIZE, RETRY_INTERVAL_S, SILENCE_TIMEOUT_S
 
-from tests.e2e.agent.packages import AgentCase
+from tests.e2e.agent.packages import PYTHON, AgentCase
 from tests.support.harness import WAIT_TIMEOUT_S, eventually, principal
 
 pytestmark = pytest.mark.no_sanitizer
 
 sequence = itertools.count(1)
+# This program prints its name when it has an open session.
+WORKER = """
+import asyncio, contextlib, sys, lapse_session
+async def main(program, subject, resource):
+    async with lapse_session.Agent(program) as agent:
+        while True:
+            with contextlib.suppress(lapse_session.Error):
+                async with agent.session(subject=subject, spiffe_id=subject, resource=resource, action="read"):
+                    print(agent._name, flush=True)
+                    await asyncio.Event().wait()
+            await asyncio.sleep(0.05)
+asyncio.run(main(*sys.argv[1:]))
+"""
 
 
 class CountingAgent(lapse_session.Agent):
@@ -148,6 +167,117 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         with self.assertRaises(ConnectionResetError):
             await asyncio.to_thread(revoked.read)
         await sessions
+
+    async def assert_session_waits(self, run):
+        """`run(work)` is awaited in an inner session, and must call the function `work` in another thread."""
+        started, released, reported = threading.Event(), threading.Event(), []
+        self.addCleanup(released.set)
+
+        async def handle():
+            async with self.client.session(**self.access, action="read") as outer:
+                async with self.client.session(**self.access, action="read") as inner:
+                    reported.extend((outer.name, inner.name))
+                    await run(lambda: (started.set(), released.wait()))
+
+        handler = asyncio.create_task(handle())
+        await wait_until("the thread runs", started.is_set)
+        self.client._terminate_all("AGENT_LOST", "")
+        with self.assertRaises(lapse_session.Terminated):
+            await handler
+        async with self.client.session(**self.access, action="read"):  # Its check is a round trip to the agent.
+            pass
+        self.assertEqual([name for name in reported if name in self.client._sessions], reported)
+        released.set()
+        await wait_until("both sessions are closed", lambda: not self.client._sessions)
+
+    async def test_G5_a_session_and_the_enclosing_one_last_until_their_jobs_have_finished(self):
+        sessions = await self.open_sessions(1)
+        loop, pool = asyncio.get_running_loop(), self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
+        await self.assert_session_waits(asyncio.to_thread)
+        await self.assert_session_waits(lambda work: loop.run_in_executor(pool, work))
+        await self.assert_session_waits(
+            lambda work: asyncio.wrap_future(lapse_session.current_session().track(pool.submit(work)))
+        )
+        self.assertEqual(await sessions, ["AGENT_LOST"])
+        await self.assert_revocation_is_enforced()
+
+    async def test_G5_a_termination_cancels_queued_jobs_and_tracked_tasks(self):
+        sessions = await self.open_sessions(1)
+        pool, released, calls = concurrent.futures.ThreadPoolExecutor(1), threading.Event(), []
+        self.addCleanup(released.set)
+        asyncio.get_running_loop().set_default_executor(pool)
+        pool.submit(released.wait)
+        with self.assertRaises(lapse_session.Terminated):
+            async with self.client.session(**self.access, action="read") as session:
+                task = session.track(asyncio.create_task(asyncio.Event().wait()))
+                revocation = threading.Thread(target=lambda: calls.append(self.revoke(self.grant)))
+                revocation.start()
+                await asyncio.to_thread(calls.append, "job")
+        await asyncio.get_running_loop().run_in_executor(concurrent.futures.ThreadPoolExecutor(1), revocation.join)
+        released.set()
+        await asyncio.to_thread(int)
+        self.assertEqual((task.cancelled(), len(calls), await sessions), (True, 1, ["REVOKED"]))
+        self.assertIn("ENFORCED", calls[0])
+
+    @pytest.mark.long
+    async def test_a_session_receives_the_warning_before_its_deadline(self):
+        self.access["resource"] += "/short"
+        grant = self.cluster.request_active(resource=self.access["resource"], actions=["read"], duration_ms=75_000)
+        sessions = await self.open_sessions(1)
+        async with asyncio.timeout(WAIT_TIMEOUT_S), self.client.session(**self.access, action="read") as session:
+            deadline = datetime.datetime.fromtimestamp(grant.deadline_ms / 1000, datetime.UTC)
+            self.assertEqual(session.deadline, deadline)
+            warning = await anext(session.warnings())
+        self.assertEqual((warning.deadline, warning.grant), (deadline, grant.id))
+        self.assertTrue(datetime.timedelta() < warning.remaining <= datetime.timedelta(seconds=61))
+        await asyncio.to_thread(self.revoke, grant)
+        self.assertEqual(await sessions, ["REVOKED"])
+
+    async def test_the_warnings_start_with_the_latest_one_and_stop_with_the_session(self):
+        sessions = await self.open_sessions(1)
+
+        def warn(remaining_ms):
+            names = ["unknown", session.name]
+            event = {"expiring": names, "deadline_ms": 2000, "remaining_ms": remaining_ms, "grant": "extension"}
+            self.client._handle_event(event | {"connections": []})
+
+        async with self.client.session(**self.access, action="read") as session:
+            self.assertAlmostEqual(session.deadline.timestamp(), self.grant.deadline_ms / 1000, places=2)
+            warnings = session.warnings()
+            warn(300_000)
+            self.assertEqual((await anext(warnings)).remaining.seconds, 300)
+            asyncio.get_running_loop().call_soon(warn, 60_000)
+            self.assertEqual(((await anext(warnings)).remaining.seconds, session.deadline.timestamp()), (60, 2))
+            end = asyncio.ensure_future(anext(warnings, "end"))
+            await asyncio.sleep(0)
+        self.assertEqual(await end, "end")
+        await self.assert_revocation_is_enforced()
+        self.assertEqual(await sessions, ["REVOKED"])
+
+    async def test_G5_a_new_worker_confirms_only_the_workers_that_have_exited(self):
+        address, living = self.environment["LAPSE_AGENT"], await self.open_sessions(1)
+        grant = self.cluster.request_active(resource=self.access["resource"] + "/other", actions=["read"])
+
+        async def start_worker():
+            command = sys.executable, "-B", "-c", WORKER, self.program, grant.subject, grant.resource
+            environment = self.environment | {"PYTHONPATH": str(PYTHON)}
+            worker = self.enterContext(subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True))
+            self.addCleanup(worker.kill)
+            return worker, await asyncio.to_thread(worker.stdout.readline)
+
+        (second, second_name), (third, third_name) = await start_worker(), await start_worker()
+        self.assertEqual([second_name, third_name], [f"{self.program}.worker-{n}\n" for n in (2, 3)])
+        for worker in second, third:
+            worker.send_signal(signal.SIGSTOP)  # The third worker must not confirm the second one.
+        second.kill()
+        second.wait()
+        async with lapse_session.Agent(self.program, address):  # It takes the second name, and watches the third.
+            third.kill()
+            await asyncio.to_thread(self.cluster.lapse, "oncall", "revoke", grant.id, "--reason", "done", code=None)
+            await asyncio.to_thread(self.wait_resolved)
+            await asyncio.to_thread(self.cluster.lapse, "oncall", "barrier", grant.id)
+        await self.assert_revocation_is_enforced()
+        self.assertEqual(await living, ["REVOKED"])
 
     async def test_a_session_survives_a_blocked_event_loop(self):
         sessions = await self.open_sessions(1)
