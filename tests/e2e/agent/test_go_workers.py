@@ -96,7 +96,7 @@ class GoWorkers(WorkersCase):
         old.send(signal.SIGSTOP)
         new = self.start_worker()
         self.revoke(grant, code=5)
-        old.stop(signal.SIGKILL)
+        old.send(signal.SIGKILL)  # stop() would first resume the process, which could then confirm the connection.
         self.wait_resolved()
         eventually("the old name is released", lambda: self.list_locked_names() == NAMES[1:2])
         self.assertTrue(self.echoes(new.bystander))
