@@ -32,6 +32,7 @@ USER_STEPS = {
     "decide": 2,
     "extend": 5,
     "replace_grant": 4,
+    "extend_token": 2,
     "send": 28,
     "burst": 6,
     "visit": 6,
@@ -307,7 +308,19 @@ class Episode:
         grant = grant or self.pick_grant()
         duration_ms = self.random.choice([2000, 3000, LONG_MS])
         request = message("Grants", "Request")(extends=grant.id, duration_ms=duration_ms)
-        self.obtain(grant.requester, request, grant.options - {"scheduled", "deadline"} | {"extension"})
+        omitted = {"scheduled", "deadline", *(["token"] if self.chance(0.5) else [])}
+        self.obtain(grant.requester, request, grant.options - omitted | {"extension"})
+
+    def step_extend_token(self):
+        """Opens streams with the token of a grant that ends soon, and extends that grant."""
+        grant = self.step_request_grant({"short", "token"}, {"scheduled", "derived", "counted"})
+        if grant is None or grant.token is None:
+            return
+        points = [each for each in self.site.points if each.passes_tokens]
+        streams = [self.step_send(grant, self.connect(grant, points), "download") for _ in range(3)]
+        self.step_extend(grant)
+        self.step_wait_for_deadline()
+        self.cover_streams("the extension of a token's grant", [each for each in streams if each.token_of])
 
     def step_replace_grant(self):
         """Opens streams under a grant that ends soon, and obtains a grant to which they can move."""

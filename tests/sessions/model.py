@@ -127,6 +127,10 @@ class Grant:
         """Returns this grant and the grants from which it is derived."""
         return [self, *(self.parent.lineage() if self.parent else [])]
 
+    def predecessors(self):
+        """Returns the grants that this one extends, directly or indirectly."""
+        return [self.extends, *self.extends.predecessors()] if self.extends else []
+
     def first_of_series(self):
         return self.extends.first_of_series() if self.extends else self
 
@@ -249,9 +253,18 @@ class Model:
         return [
             each
             for each in self.grants
-            if each is not grant and not each.max_uses and self.allows(each, request)
+            if each is not grant and not each.max_uses
+            if (grant in each.predecessors() if request.token_of else self.allows(each, request))
             if each.active_from < last and each.deadline_by > first
         ]
+
+    @staticmethod
+    def find_readiness(successor, request):
+        """Returns the time from which the successor must accept the session. If another principal can hold the
+        token, the extension can need a token of its own (docs/concepts/sessions.md#extensions)."""
+        token_of, certificate = request.token_of, request.certificate
+        holders = {token_of.requester, request.name, certificate and certificate.user} if token_of else set()
+        return successor.token_by if holders - {None, "", request.subject} else successor.active_by
 
     def find_expiry(self, grant):
         """Returns the interval in which the grant has expired or was dropped."""
@@ -392,7 +405,8 @@ class Model:
             return None
         successors = self.find_successors(grant, request)
         must_move = any(
-            self.barriers.settled(each.active_by, request.point) < first and self.find_expiry(each)[0] > last
+            self.barriers.settled(self.find_readiness(each, request), request.point) < first
+            and self.find_expiry(each)[0] > last
             for each in successors
             if each.extends is grant or not request.connection.is_wide  # See lapse-agent(5).
         )

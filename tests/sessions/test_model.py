@@ -74,6 +74,14 @@ def test_a_stream_must_move_to_another_grant(history, until, violation):
     assert violation in history.find_violations() and bool(violation) == bool(history.find_violations())
 
 
+@pytest.mark.parametrize("until, violation", [(70, ""), (50, "without a cause"), (72, "open after: deadline")])
+def test_the_stream_of_a_token_must_move_only_to_an_extension(history, until, violation):
+    history.add_grant(deadline=70, extends=history.grant)
+    history.add_grant(deadline=90)
+    history.add_stream(until, token_of=history.grant)
+    assert violation in history.find_violations() and bool(violation) == bool(history.find_violations())
+
+
 def test_a_revoked_stream_must_not_move_and_has_no_grace_period(history):
     history.add_grant(deadline=70)
     history.grant.endings.append(Ending(name="revoke", began=10, done=11, target=history.grant))

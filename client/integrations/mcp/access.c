@@ -320,16 +320,14 @@ static const char *begin_sessions(struct mcp_authz *authz)
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     (void)snprintf(description, sizeof description, "%s %.*s", authz->target.action,
                    LIMIT_SESSION_DESCRIPTION - LIMIT_ACTION - 1, authz->target.resource);
-    /* Pin the session to its grant, because another grant might belong to another task or not count this use. */
     struct lapse_guard_session_options call = {
         .query = mcp_query_of(&authz->agent, authz->target.resource, authz->target.action),
         .grant = is_named ? authz->grant.id : NULL,
         .description = description,
         .data = authz->data,
-        .pinned = authz->agent.has_token || authz->grant.counts_uses,
         .unrecorded = authz->dry_run};
     struct lapse_guard_session_options token_session = {
-        .query = call.query, .description = description, .data = authz->data, .pinned = true, .unrecorded = true};
+        .query = call.query, .description = description, .data = authz->data, .unrecorded = true};
     struct lapse_guard_decision decision;
     call.query.dry_run = authz->dry_run;
     token_session.query.identity_only = token_session.query.dry_run = true;
@@ -339,6 +337,9 @@ static const char *begin_sessions(struct mcp_authz *authz)
     has_token_session = has_token_session && strcmp(decision.grant, authz->grant.id) != 0;
     if (has_token_session)
         call.query.token_sha256.len = 0;
+    /* Another grant might belong to another task, or not count this use. A session whose query has the token needs no
+     * pin, because it moves only to extensions. */
+    call.pinned = has_token_session || authz->grant.counts_uses;
     if (!lapse_is_ok(lapse_guard_session_begin(guard, &call, &decision, &authz->session, NULL)))
         return "BUSY";
     memcpy(authz->grant.id, decision.grant, sizeof authz->grant.id);

@@ -27,6 +27,18 @@ static int64_t time_left_ms(struct lapse_guard_session *session)
     return status.left_ms;
 }
 
+/* Returns true if the token has expired with its grant, and the call continues because that grant was extended. */
+static bool has_outlived_token(const struct mcp_authz *authz)
+{
+    struct lapse_guard_query query = mcp_query_of(&authz->agent, authz->target.resource, authz->target.action);
+    struct lapse_guard_decision decision;
+    query.identity_only = query.dry_run = true;
+    if (authz->token_session == NULL || lapse_guard_check(authz->access->point->guard, &query, &decision))
+        return false;
+    return (strcmp(decision.verdict, "PAST_DEADLINE") == 0 || strcmp(decision.verdict, "UNKNOWN_TOKEN") == 0) &&
+           lapse_guard_session_is_valid(authz->token_session);
+}
+
 static void on_renewal(void *arg, const struct mcp_authz_response *response)
 {
     struct mcp_authz *authz = arg;
@@ -37,7 +49,8 @@ static void on_renewal(void *arg, const struct mcp_authz_response *response)
         /* Ignore a failure, which also occurs if the guard has already moved the session to the extension. */
         (void)lapse_guard_session_move(authz->session, renewal->grant.id);
         authz->grant = renewal->grant;
-    } else if (strcmp(verdict, "CLUSTER_TIMEOUT") != 0 && strcmp(verdict, "BUSY") != 0) {
+    } else if (strcmp(verdict, "CLUSTER_TIMEOUT") != 0 && strcmp(verdict, "BUSY") != 0 &&
+               !(renewal->agent.has_token && has_outlived_token(authz))) {
         authz->renew_at_ms = INT64_MAX;
         if (strcmp(verdict, "NO_GRANT") != 0)
             log_warn("cannot extend the grant of a running call", LOG_STR("grant", authz->grant.id),
@@ -68,10 +81,15 @@ static void check_deadline(struct mcp_authz *authz, int64_t now_ms)
     if (left_ms > margin_ms) {
         /* Recheck regularly, because the estimate of cluster time can change. */
         authz->renew_at_ms = now_ms + min_i64(left_ms - margin_ms, margin_ms / 2);
-    } else if (left_ms == 0 || is_token_grant || time_left_ms(authz->token_session) <= left_ms) {
-        authz->renew_at_ms = INT64_MAX; /* The call has lost access, or will lose access when its token expires. */
+    } else if (left_ms == 0 || is_token_grant) {
+        authz->renew_at_ms = INT64_MAX; /* The call has lost access, or only a user can extend its grant. */
+    } else if (time_left_ms(authz->token_session) <= left_ms) {
+        authz->renew_at_ms = now_ms + RENEWAL_RETRY_MS; /* The token expires first, unless its grant is extended. */
     } else {
-        authz->renewal = mcp_authz_new(authz->access, AUTHZ_FOR_RENEWAL, &authz->agent, authz);
+        /* The cluster rejects an expired token. The extension needs none, because it inherits its task. */
+        struct mcp_agent agent = authz->agent;
+        agent.has_token = agent.has_token && !has_outlived_token(authz);
+        authz->renewal = mcp_authz_new(authz->access, AUTHZ_FOR_RENEWAL, &agent, authz);
         authz->renewal->callback = on_renewal;
         authz->renewal->target = authz->target;
         find_current_grant(authz, &authz->renewal->grant);

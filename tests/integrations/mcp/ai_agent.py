@@ -16,11 +16,11 @@ NUMBERS = itertools.count()
 class AiAgent:
     """An AI agent with its own identity, task and token. The policy must approve its task automatically."""
 
-    def __init__(self, gateway):
+    def __init__(self, gateway, duration_ms=3_000_000):
         self.gateway, self.cluster, self.user = gateway, gateway.cluster, f"a{next(NUMBERS)}"
         self.subject = AGENTS.replace("*", self.user)
         self.cluster.pki.issue(self.user, f"agent/{self.user}")
-        self.task = self.request("*", "connect").id
+        self.task = self.request("*", "connect", duration_ms).id
         self.token = self.cluster.lapse(self.user, "token", self.task).stdout.strip()
         gateway.catch_up(self.task, self.user)
 

@@ -12,10 +12,11 @@ import sys
 import tempfile
 import unittest
 
+import grpc
 import pytest
 
 from tests.integrations.mcp.ai_agent import AGENTS, AiAgent
-from tests.integrations.mcp.gateway import INITIALIZE, Gateway, Raw
+from tests.integrations.mcp.gateway import INITIALIZE, Gateway, Raw, responded
 from tests.integrations.mcp.peers import HERE, is_alive, text_of
 from tests.support.harness import LONG_LEASES, WAIT_TIMEOUT_S, Cluster, eventually, messages
 from tests.support.subscriber import Link
@@ -122,6 +123,24 @@ class Everyday(unittest.TestCase):
 
         self.assertIn("EXPIRED", text_of(Raw.finish(running).result))
         self.assertEqual([each.id for each in agent.grants("wait")], [grant.id])
+
+    def test_G5_the_calls_of_a_token_continue_under_its_extension_until_that_is_revoked(self):
+        gateway = self.start("renew", "[access]\nduration-ms = 8000\n")
+        for duration_ms in 3000, 9000, 27_000:  # On a busy machine, the grant can expire before it is extended.
+            with contextlib.suppress(grpc.RpcError, AssertionError):
+                agent = AiAgent(gateway, duration_ms)
+                extend = dict(extends=agent.task, duration_ms=600_000, justification="more work")
+                extension = cluster.grants(agent.user, "Request", **extend).grant
+                gateway.catch_up(extension.id, agent.user)
+                running, marker = agent.begin("wait", tag=agent.user), self.directory / f"{agent.user}.running"
+                eventually("the call is decided", lambda: marker.exists() or responded([running]))
+                if marker.exists():
+                    break
+        # The gateway extends the call's own grant after the token has expired.
+        eventually("the call's grant has expired", lambda: state_of(agent.grants("wait")[0]) == "EXPIRED", pause_s=0.3)
+        self.assertEqual(state_of(agent.grants("*")[0]), "EXPIRED")
+        cluster.lapse("operator", "revoke", extension.id, "--reason", "enough")
+        self.assertIn("REVOKED", text_of(Raw.finish(running).result))
 
     def test_an_extension_does_not_wait_for_the_access_requests_of_later_calls(self):
         link = self.enterContext(contextlib.closing(Link(cluster.nodes[0])))

@@ -3,6 +3,7 @@
 A user with an active grant works as the role of the grant's action. However access ends, the backend process exits
 before a revocation returns."""
 
+import contextlib
 import functools
 import json
 import os
@@ -13,6 +14,7 @@ import signal
 import subprocess
 import types
 
+import grpc
 import pytest
 
 from tests.integrations.proxy.database_proxy import Proxy, ProxyCase
@@ -303,6 +305,30 @@ class ProxyTest(ProxyCase):
         eventually("the proxy has received the token", lambda: ask(token).stdout == "orders_read\n")
         denied = ask(token[:-1] + "x")
         self.assertEqual((denied.returncode, denied.stdout), (2, ""), denied.stderr)
+
+    def test_G5_the_session_of_a_token_continues_under_its_extension_until_that_is_revoked(self):
+        conninfo = f"host=127.0.0.1 port={self.proxy.port} user=read dbname=orders sslmode=require"
+        session = Session.__new__(Session)
+        for duration_ms in 2000, 8000, 32_000:  # On a busy machine, the grant can expire before it is used.
+            with contextlib.suppress(grpc.RpcError, AssertionError):
+                grant = self.grant(duration_ms=duration_ms)
+                token = self.cluster.output("dev1", "token", grant).strip()
+                request = dict(extends=grant, duration_ms=600_000, justification="the index is half built")
+                extension = self.cluster.grants("dev1", "Request", **request).grant.id
+                self.cluster.grants("oncall", "Approve", grant_id=extension)
+                self.addCleanup(self.revoked, extension)
+                self.revoke(self.grant())  # The proxy has then received the extension.
+                session.open("psql", "-XAtq", conninfo, env={**os.environ, "PGPASSWORD": token, "PGSSLCERT": "/none"})
+                break
+        self.enterContext(session)
+        expired = messages("grant").EXPIRED
+        eventually(
+            "the grant expires", lambda: self.cluster.grants("dev1", "Get", grant_id=grant).grant.state == expired
+        )
+        self.revoke(self.grant())
+        self.assertEqual(session.ask("select current_user"), "orders_read")
+        self.assertTrue(*self.revoked(extension))
+        self.assertNotIn(session.pid, self.backends())
 
     def test_rejected_user_gets_the_next_step(self):
         self.grant()

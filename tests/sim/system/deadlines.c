@@ -160,11 +160,19 @@ void deadlines_check_expiry(const struct known_session *session)
     if (early_us > 0)
         oracle_report(NOT_EARLY, "%s terminates %s at least %" PRId64 " us before the deadline of grant-%u",
                       instance->point->id, session->description, early_us, session->grant->number);
-    /* The session of a role or of a token belongs to one grant. */
-    if (instance->point->kind == POINT_CUSTOM || access->token != NULL || availability_has_profile())
+    /* The session of a role belongs to one grant. */
+    if (instance->point->kind == POINT_CUSTOM || availability_has_profile())
         return;
     const struct known_grant *extension = find_delivered_extension(session, time_us / MILLISECOND);
     if (extension != NULL)
-        oracle_report(NOT_EARLY, "%s terminates %s although grant-%u extends it", instance->point->id,
-                      session->description, extension->number);
+        oracle_report(NOT_EARLY, "%s terminates %s although grant-%u extends it%s", instance->point->id,
+                      session->description, extension->number, access->token != NULL ? " for its token" : "");
+}
+
+void deadlines_check_move(const struct known_session *session)
+{
+    const struct known_grant *token = session->access->token, *grant = session->grant;
+    if (token != NULL && grant->original != token->original)
+        oracle_report(NEVER_LATE, "%s moves %s to grant-%u, which does not extend the grant of its token",
+                      session->instance->point->id, session->description, grant->number);
 }

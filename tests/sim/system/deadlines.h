@@ -9,6 +9,8 @@
 void deadlines_check_sessions(void);
 /* Checks that the session's deadline has come. Call it when a guard terminates the session as EXPIRED. */
 void deadlines_check_expiry(const struct known_session *session);
+/* Checks the grant to which a session has just moved. */
+void deadlines_check_move(const struct known_session *session);
 /* Records that the guard of the current process has received the cluster time `time_us`. `sent_us` is the time on its
  * host's clock at which it sent the ping. `is_renewal` is true if the pong has renewed the lease. */
 void deadlines_record_pong(int64_t sent_us, int64_t time_us, bool is_renewal);

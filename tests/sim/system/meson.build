@@ -48,6 +48,7 @@ reinstall_runs = ['--with', 'reinstall', '--without', 'far-regions,transient-poi
 synchronizing_runs = [short_runs, '--with', 'slow-activation,extensions,kept-sessions,stuck-sessions',
                       '--without', 'faults,five-nodes,many-derived-grants,low-limits,checker']
 overlapping_runs = [short_runs, '--with', 'revoke-ticket,paced-revocations,extensions,shared-resources']
+token_runs = [short_runs, '--with', 'tokens,extensions,short-grants', '--without', 'five-nodes,many-derived-grants']
 second_stream_runs = [short_runs, '--with', 'single-paths,point-partition,point-slow-link', '--without', 'level-changes']
 paused_node_runs = [short_runs, '--with', 'node-pause', '--without', 'many-derived-grants,point-kill,point-stop,point-replace,point-lock',
                     '--without', 'quorum-loss,node-kill,node-power-loss,node-stop']
@@ -73,6 +74,7 @@ system_tests = {
   'sim G5 while calls wait for turns': ['--first', '20001', '--seeds', '3', '--with', 'busy-loops', '--twice', short_runs],
   'sim G5 ageing': ['--first', '14001', '--seeds', '20', '--with', 'ageing'],
   'sim G5 overlapping revocations': ['--first', '15001', '--seeds', '15', overlapping_runs],
+  'sim G5 with the extensions of tokens': ['--first', '28001', '--seeds', '8', token_runs, '--with', 'handovers,point-stop'],
   'sim G6 fail closed': ['--first', '1001', '--seeds', '40', '--with', 'node-partition,point-partition,quorum-loss'],
   'sim G6 between regions': ['--first', '2001', '--seeds', '15', '--with', 'far-regions'],
   'sim G7 gapless': ['--first', '3001', '--seeds', '40', '--with', 'snapshots,node-partition,node-kill'],
@@ -155,6 +157,10 @@ test('sim of handovers', system_sim, args: ['--with', 'handovers,point-stop', '-
 test('sim of handovers, many seeds', system_sim, args: ['--with', 'handovers,point-stop', '--seeds', '300'], suite: ['sim', 'long'], timeout: long_sim_timeout_s)
 test('sim oracle catches a lease that is too short', system_sim, suite: 'sim', timeout: sim_timeout_s,
   args: ['--with', 'interruption,slow-syncs,distant-points', '--lease-ms', '3000', '--seeds', '100', '--expect-caught', 'G11 available'])
+test('sim oracle catches a token that ignores its extension', system_sim, suite: 'sim', timeout: sim_timeout_s,
+  args: ['--break', 'extension', token_runs, '--without', 'faults', '--seeds', '1000', '--expect-caught', 'extends it for its token'])
+test('sim oracle catches a token that moves to an unrelated grant', system_sim, suite: 'sim', timeout: sim_timeout_s,
+  args: ['--break', 'early-move', token_runs, '--with', 'shared-resources', '--without', 'faults', '--seeds', '1000', '--expect-caught', 'does not extend'])
 test('sim oracle catches a denial while a minority is frozen', system_sim, suite: 'sim', timeout: sim_timeout_s,
   args: ['--break', 'move', '--with', 'node-pause', '--without', 'false-hints', '--seeds', '1000', '--expect-caught', 'has lost its lease', short_runs])
 

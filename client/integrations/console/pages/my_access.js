@@ -146,13 +146,13 @@ export function Access({ grant, earlier, extension }) {
     </li>`;
 }
 
-/** Warns that an extension does not continue the sessions of a bearer token, which is valid only for its own grant. */
+/** Warns that a bearer token opens new sessions only under its own grant. */
 const TokenDeadline = ({ grant }) =>
   grant.token_sha256 &&
   html`
-  <p class="unusual"><b>Sessions that use your existing password or token still end at
+  <p class="unusual"><b>Your existing password or token opens new sessions only until
     ${' '}${moment(Math.min(grant.deadline_ms, grant.token_until_ms ?? Infinity))}.</b>
-    ${' '}To continue under the extension, connect again with a new one.</p>`;
+    ${' '}Open sessions can continue under the extension. Create a new one for later connections.</p>`;
 
 /** Shows the remaining time as a bar. It is updated only when the page renders again; the countdown shows the seconds. */
 function TimeBar({ grant }) {

@@ -279,8 +279,10 @@ struct lapse_guard_session *guard_session_restore(struct lapse_guard *guard, con
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     struct session_grant linked = {.deadline_ms = 0};
     CHECK(guard->owner->awaits_register_call && slice_to_cstr(saved->description, description, sizeof description));
+    /* Release 1.0.0-rc.4 omits the expiry of a token's login unless it precedes the grant's deadline. */
+    const bool lacks_expiry = saved->query.token_login_key.len > 0 && saved->token_until_ms == 0;
     const struct session_terms terms = {.restored_id = saved->id.bytes,
-                                        .token_until_ms = saved->token_until_ms,
+                                        .token_until_ms = lacks_expiry ? saved->deadline_ms : saved->token_until_ms,
                                         .query = &saved->query,
                                         .description = description,
                                         .data = data,

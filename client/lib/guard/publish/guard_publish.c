@@ -4,6 +4,8 @@
 #include "base/check.h"
 #include "client/lib/guard/publish/guard_publish.h"
 
+#define INVALID_LOGIN "the login that obtained the token is no longer valid"
+
 /* --- The view ----------------------------------------------------------------------------------------------------- */
 
 /* The allocation of a view. Retiring the view writes `garbage` while readers may still copy the view. */
@@ -201,15 +203,33 @@ static bool is_without_grant(void *arg, const struct lapse_guard_session *sessio
     return link != NULL || is_missing(arg, session->group->grant);
 }
 
-/* Returns true if the session's token was replaced or invalidated while the guard was disconnected. */
+/* Returns true if the session's token was replaced or invalidated while the guard was disconnected. The token of an
+ * extension's session can belong to an expired grant. Such a session relies on the two causes of an invalidation: a
+ * logout is a lock, and a restore leads to guard_end_login_tokens. */
 static bool has_invalid_token(void *arg, const struct lapse_guard_session *session)
 {
     struct lapse_guard *guard = arg;
     struct grant_query query = session->query;
-    if (query.token_login_key.len == 0)
+    if (query.token_login_key.len == 0 ||
+        guard_cache_is_extension(guard->writer->current->cache, session->group->grant))
         return false;
     const struct guard_entry *entry = guard_cache_find_token(guard->writer->current->cache, &query, 0).entry;
     return entry == NULL || entry->deadline_ms < atomic_load(&session->until_ms);
+}
+
+static bool has_login_token(void *arg, const struct lapse_guard_session *session)
+{
+    (void)arg;
+    return session->query.token_login_key.len > 0;
+}
+
+void guard_end_login_tokens(struct lapse_guard *guard)
+{
+    const struct session_end end = {.reason = "ENDED", .detail = INVALID_LOGIN};
+    guard_mutex_lock(guard);
+    const struct session_time now = guard_session_time(guard);
+    guard_sessions_end_matching(&guard->shared->sessions, has_login_token, NULL, &end, &now);
+    guard_mutex_unlock(guard);
 }
 
 static void report_removed_grant(void *arg, struct grant_id id)
@@ -258,8 +278,7 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     guard->writer->staging = NULL;
     const struct session_time now = guard_session_time(guard);
     guard_sessions_end_matching(&guard->shared->sessions, is_without_grant, guard, &end, &now);
-    const struct session_end token_end = {
-        .reason = "ENDED", .detail = "the login that obtained the token is no longer valid", .revision = missing_since};
+    const struct session_end token_end = {.reason = "ENDED", .detail = INVALID_LOGIN, .revision = missing_since};
     guard_sessions_end_matching(&guard->shared->sessions, has_invalid_token, guard, &token_end, &now);
     struct guard_lock_set *old_locks = apply_locks(guard, missing_since);
     if (missing_since == 1)

@@ -60,6 +60,9 @@ void guard_publish_domains(struct lapse_guard *guard, const char *domains);
 /* Replaces the cache and the locks with the staged snapshot. `missing_since` is the first revision that was not
  * received as an event, and 1 for a new instance. */
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since);
+/* Terminates the sessions of the tokens that logins have obtained. Call it when the cluster has begun a new epoch,
+ * which invalidates all logins. */
+void guard_end_login_tokens(struct lapse_guard *guard);
 /* Discards a cache whose grants were passed to on_grant. If on_grant_removed is set, the cache is kept for comparison
  * with the next complete snapshot. Accepts NULL. */
 void guard_drop_reported_cache(struct lapse_guard *guard, struct guard_cache *reported);

@@ -302,8 +302,10 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
             CHECK(lapse_is_ok(grant_id_parse(slice_str(entry->id), &grant.id)));
         grant.deadline_ms =
             entry != NULL ? guard_cache_get(guard->shared->current.cache, grant.id)->deadline_ms : now.ms;
-        if (entry != NULL && entry->deadline_ms < grant.deadline_ms)
-            terms.token_until_ms = entry->deadline_ms;
+        if (entry != NULL && entry->token_len > 0)
+            terms.token_until_ms = guard_cache_token_until_ms(guard->shared->current.cache, grant.id);
+        if (entry != NULL && options->query.identity_only)
+            guard_entry_get_access(entry, &terms.grant_resource, &terms.grant_action);
         session = guard_sessions_begin(&guard->shared->sessions, &grant, &terms, now.ms);
         if (session == NULL)
             return lapse_fail(
@@ -505,11 +507,14 @@ bool lapse_guard_session_move(struct lapse_guard_session *session, const char *g
     const struct session_time now = guard_session_time(guard);
     const int64_t until_ms = atomic_load(&session->until_ms), began_us = clock_boot_us();
     const struct guard_entry *entry = guard_cache_get(guard->shared->current.cache, target.id);
-    const bool may_move = guard->shared->sessions.has_had_lease ||
-                          guard_cache_extends(guard->shared->current.cache, target.id, session->group->grant);
+    const bool is_extension = guard_cache_extends(guard->shared->current.cache, target.id, session->group->grant);
+    const bool may_move =
+        session->query.token_sha256.len == 0
+            ? is_extension || guard->shared->sessions.has_had_lease
+            : is_extension && guard_cache_continues_token(guard->shared->current.cache, target.id, &session->query,
+                                                          guard_has_unlisted_presenter(guard, session));
     const bool moves = entry != NULL && may_move && now.ms < until_ms && entry->deadline_ms > until_ms &&
-                       entry->max_uses == 0 && session->query.token_sha256.len == 0 &&
-                       guard_entry_allows(entry, &session->query, now.ms) == GRANT_ALLOWS &&
+                       entry->max_uses == 0 && guard_entry_allows(entry, &session->query, now.ms) == GRANT_ALLOWS &&
                        session_share_admit_move(&guard->shared->sessions, session, now.us);
     if (moves) {
         target.deadline_ms = entry->deadline_ms;

@@ -438,13 +438,14 @@ void guard_sessions_move(struct guard_sessions *sessions, struct lapse_guard_ses
         session_link_add(session, left);
     decrement_open(sessions, left);
     TAILQ_REMOVE(&left->sessions, session, in_group);
-    if (session->warn_ms == INT64_MAX)
-        session->warn_ms = next_warning_ms(sessions, grant->deadline_ms, time_ms);
+    const int64_t until_ms = token_deadline_ms(grant->deadline_ms, session->token_until_ms);
+    if (session->warn_ms == token_deadline_ms(INT64_MAX, session->token_until_ms)) /* No warning is scheduled. */
+        schedule_check(sessions, session, until_ms, time_ms);
     session_group_enter(sessions, grant, session);
     session->started_ms = time_ms;
     if (sessions->options.moved != NULL)
         sessions->options.moved(sessions->options.arg, grant->id, time_ms);
-    atomic_store(&session->until_ms, grant->deadline_ms);
+    atomic_store(&session->until_ms, until_ms);
     session_report_begin(sessions, session);
     session_record_move(sessions, session, time_ms);
     queue_callback(sessions, session, SESSION_CALL_MOVE);
@@ -641,7 +642,8 @@ static size_t strings_size(const struct session_terms *terms)
     const struct grant_query *query = terms->query;
     return strlen(terms->description) + 1 + query->subject.len + query->resource.len + query->action.len +
            query->spiffe_id.len + query->certificate_sha256.len + query->address.len + query->token_sha256.len +
-           query->key.len + query->requester.len + query->token_login_key.len;
+           query->key.len + query->requester.len + query->token_login_key.len + terms->grant_resource.len +
+           terms->grant_action.len;
 }
 
 static struct slice copy_string(char **at, struct slice text)
@@ -667,6 +669,8 @@ static void copy_strings(struct lapse_guard_session *session, const struct sessi
                                           .key = copy_string(&at, query->key),
                                           .requester = copy_string(&at, query->requester),
                                           .token_login_key = copy_string(&at, query->token_login_key)};
+    session->grant_resource = copy_string(&at, terms->grant_resource);
+    session->grant_action = copy_string(&at, terms->grant_action);
     session->description = strcpy(at, terms->description);
 }
 

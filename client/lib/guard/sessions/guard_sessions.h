@@ -5,6 +5,8 @@
  *    '-'  '--closed--> freed                             '--> UNVERIFIED --closed--> freed
  *   the session *moves* if its grant expires or is completed, and another grant allows the same query
  *
+ * The session of a bearer token moves only to extensions of its grant, and never outlasts the token's login.
+ *
  * A session that moves because the local clock has reached its deadline stays linked to its previous grant. A
  * revocation may have been committed just before the deadline, and its event may still arrive. The session is
  * terminated if the grant's final event is REVOKED, or if a snapshot arrives instead of that event.
@@ -104,6 +106,7 @@ struct lapse_guard_session {
     _Atomic(int64_t) until_ms; /* The grant's deadline; 0 if the session must be terminated. It needs no mutex. */
     struct grant_query query;  /* The query that admitted the session. It points into `strings`. */
     const char *description;   /* Points into `strings`. */
+    struct slice grant_resource, grant_action; /* As in struct session_terms. They point into `strings`. */
     uint64_t login_signer; /* ID of the node that signed the user's login certificate, or 0; see lapse_guard_query. */
     struct guard_retainer *retainer; /* Delays the exhaustion of the grant until the session is closed; may be NULL. */
     struct session_group *group;
@@ -236,9 +239,12 @@ void guard_sessions_free(struct guard_sessions *sessions);
 
 struct session_terms {
     const uint8_t *restored_id;      /* The ID of a predecessor's session (guard_handover.h), otherwise NULL. */
-    int64_t token_until_ms;          /* The deadline of the session's token if it precedes the grant's, otherwise 0. */
+    int64_t token_until_ms;          /* The expiry of the login that obtained the session's token, or 0. */
     const struct grant_query *query; /* The query that admitted the session; the session keeps a copy. */
     const char *description;         /* The description for the audit log; the session keeps a copy. */
+    /* For a session that only verifies an identity, an access that the token's grant allows; otherwise empty. The
+     * session keeps a copy, with which it finds the grant's extensions. */
+    struct slice grant_resource, grant_action;
     void *data;
     uint64_t login_signer;
     bool pinned, is_wide, unrecorded;

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/lib/guard/sessions/guard_shared.h"
+#include "proto/command/levels.h"
 
 void guard_set_message(struct lapse_guard *guard, const char *message)
 {
@@ -84,23 +85,38 @@ void guard_track_outages(struct lapse_guard *guard, const struct guard_state *st
 
 /* --- Moving sessions to another grant ----------------------------------------------------------------------------- */
 
+bool guard_has_unlisted_presenter(const struct lapse_guard *guard, const struct lapse_guard_session *session)
+{
+    const struct guard_exposures *exposures = &guard->shared->sessions.exposures;
+    return query_has_other_presenter(&session->query) &&
+           (!guard->settings.lists_presenters || exposures->level < LEVEL_SEVENTH);
+}
+
 /* Finds another cached grant under which the session can continue. The search needs no contact with the cluster, just
- * as a session continues under its own grant without contact. A session with a token never moves, because a token
- * belongs to one grant. Only an extension is certain to allow all accesses of a wide session. */
+ * as a session continues under its own grant without contact. Only an extension is certain to allow all accesses of a
+ * wide session. */
 GUARD_NEEDS_MUTEX
 static bool find_grant(void *arg, const struct lapse_guard_session *session, int64_t time_ms, bool may_be_slow,
                        struct session_grant *grant)
 {
     const struct lapse_guard *guard = arg;
-    const struct guard_search search = {.query = &session->query,
+    const bool is_identity_only = session->grant_resource.len > 0;
+    struct grant_query query = session->query;
+    if (token_deadline_ms(INT64_MAX, session->token_until_ms) <= time_ms)
+        return false;
+    if (is_identity_only) {
+        query.resource = session->grant_resource;
+        query.action = session->grant_action;
+    }
+    const struct guard_search search = {.query = &query,
                                         .time_ms = time_ms,
                                         .earlier = grant->id,
                                         .likely = session->group->successor,
                                         .needs_extension = !guard->shared->sessions.has_had_lease || session->is_wide,
-                                        .is_wide = session->is_wide,
+                                        .has_unlisted_presenter = guard_has_unlisted_presenter(guard, session),
+                                        .is_wide = session->is_wide || is_identity_only,
                                         .may_be_slow = may_be_slow};
-    const struct guard_entry *entry =
-        session->query.token_sha256.len > 0 ? NULL : guard_cache_find_successor(guard->shared->current.cache, &search);
+    const struct guard_entry *entry = guard_cache_find_successor(guard->shared->current.cache, &search);
     if (entry == NULL)
         return false;
     grant->deadline_ms = entry->deadline_ms;

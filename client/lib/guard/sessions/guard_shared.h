@@ -95,6 +95,9 @@ GUARD_NEEDS_MUTEX void guard_end_overdue(struct lapse_guard *guard);
 /* Starts the termination of the sessions that were closed without a verified termination, which makes them
  * exposures. */
 GUARD_NEEDS_MUTEX void guard_end_abandoned(struct lapse_guard *guard);
+/* Returns the argument `has_unlisted_presenter` of guard_cache_continues_token. */
+GUARD_NEEDS_MUTEX bool guard_has_unlisted_presenter(const struct lapse_guard *guard,
+                                                    const struct lapse_guard_session *session);
 /* Updates the outages for the state of a new view. */
 GUARD_NEEDS_MUTEX void guard_track_outages(struct lapse_guard *guard, const struct guard_state *state);
 

@@ -77,6 +77,7 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
         guard_mutex_lock(guard);
         guard_missed_locks_reset(guard);
         guard_mutex_unlock(guard);
+        guard_end_login_tokens(guard);
         guard_reset(guard, false);
         guard_stream_cancel(guard,
                             "the cluster was restored, and its recovery key has signed the restore; registering again");

@@ -47,8 +47,10 @@ static void handle_registered(struct lapse_guard *guard, uint64_t epoch, const s
         return;
     }
     stream->state = GUARD_STREAM_ADMITTED;
-    if (guard->writer->inherited_position.epoch != epoch) /* The revisions of different epochs are not comparable. */
-        guard->writer->inherited_position = (struct guard_position){0};
+    if (guard->writer->inherited_position.epoch != 0 && guard->writer->inherited_position.epoch != epoch) {
+        guard->writer->inherited_position = (struct guard_position){0}; /* Its revision is not comparable. */
+        guard_end_login_tokens(guard);
+    }
     if (registered->lease_ms != 0)
         guard->loop->lease_ms = registered->lease_ms;
     guard->writer->failed = false;

@@ -33,6 +33,9 @@ struct guard_record {
     struct guard_entry *by_token; /* NULL if the grant has no token. */
     struct grant_id id;
     struct grant_id extends; /* The grant that this grant extends, or zero. */
+    int64_t token_until_ms;  /* As in struct lapse_grant. */
+    char *responsible;       /* For an extension, the responsible person unless that is the subject; otherwise NULL. */
+    bool allows_token;       /* The grant's rule allows a bearer token with the grant's binding. */
     bool is_visible;
 };
 
@@ -331,6 +334,7 @@ static void record_free(struct guard_cache *cache, struct guard_record *record)
     CHECK(*slot == record && LIST_EMPTY(&record->children) && record->parent == NULL && !record->is_visible);
     *slot = record->next_by_id;
     cache->n_records--;
+    free(record->responsible);
     free(record);
 }
 
@@ -462,6 +466,19 @@ static bool parse_ids(const struct lapse_grant *grant, struct grant_id *id, stru
            parse_relative(grant->extends, *id, extends);
 }
 
+/* Stores what the sessions of tokens need to know about a grant. */
+static void set_token_terms(struct guard_record *record, const struct lapse_grant *grant)
+{
+    const struct lapse_binding *binding = &grant->binding;
+    const bool is_bound = *binding->spiffe_id != '\0' || binding->certificate_sha256.len > 0 || binding->n_networks > 0;
+    record->token_until_ms = grant->token_until_ms;
+    record->allows_token =
+        grant->token_rule == TOKEN_RULE_ALLOWED || (grant->token_rule == TOKEN_RULE_BOUND && is_bound);
+    if (record->responsible == NULL && !grant_id_is_zero(record->extends) && slice_str(grant->responsible).len > 0 &&
+        strcmp(grant->responsible, grant->subject) != 0)
+        record->responsible = mem_strdup(grant->responsible);
+}
+
 bool guard_cache_accepts(const struct lapse_grant *grant)
 {
     struct grant_id id, parent, extends;
@@ -486,10 +503,12 @@ bool guard_cache_put(struct guard_cache *cache, const struct lapse_grant *grant,
     struct guard_record *record = record_of(cache, id);
     if (record->entry != NULL) {
         replace_entries(cache, record, &created);
+        set_token_terms(record, grant);
     } else if (cache->n_known < cache->grants_max) {
         record->entry = created.entry;
         record->by_token = created.by_token;
         record->extends = extends;
+        set_token_terms(record, grant);
         cache->n_known++;
         if (!grant_id_is_zero(parent)) {
             record->parent = record_of(cache, parent);
@@ -519,6 +538,34 @@ bool guard_cache_extends(const struct guard_cache *cache, struct grant_id later,
         if (grant_id_compare(record->extends, earlier) == 0)
             return true;
     return false;
+}
+
+bool guard_cache_is_extension(const struct guard_cache *cache, struct grant_id id)
+{
+    const struct guard_record *record = *find_slot(cache, id);
+    return record != NULL && !grant_id_is_zero(record->extends);
+}
+
+int64_t guard_cache_token_until_ms(const struct guard_cache *cache, struct grant_id id)
+{
+    const struct guard_record *record = *find_slot(cache, id);
+    return record == NULL ? 0 : record->token_until_ms;
+}
+
+/* The conditions follow store/enforcement/exposure_match.c. A lock or logout matches the requester of a grant only if
+ * that grant has a token. A lock also matches the responsible person, but a logout does not. */
+bool guard_cache_continues_token(const struct guard_cache *cache, struct grant_id extension,
+                                 const struct grant_query *query, bool has_unlisted_presenter)
+{
+    const struct guard_record *record = *find_slot(cache, extension);
+    if (record == NULL || !record->allows_token)
+        return false;
+    const bool has_token = record->by_token != NULL;
+    const bool names_requester =
+        query->requester.len == 0 ||
+        (has_token && slice_equal(query->requester, guard_entry_requester(record->by_token))) ||
+        (query->token_login_key.len == 0 && slice_equal(query->requester, slice_str(record->responsible)));
+    return names_requester && (!has_unlisted_presenter || has_token || record->entry->spiffe_len > 0);
 }
 
 void guard_cache_each_missing(const struct guard_cache *cache, const struct guard_cache *other, guard_ended_cb missing,
@@ -566,6 +613,7 @@ void guard_cache_free(struct guard_cache *cache)
             next = record->next_by_id;
             entry_free(record->by_token);
             entry_free(record->entry);
+            free(record->responsible);
             free(record);
         }
     free(cache->by_id);

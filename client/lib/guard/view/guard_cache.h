@@ -96,6 +96,16 @@ static inline struct slice guard_entry_subject(const struct guard_entry *entry)
     return slice_of(entry->text, entry->subject_len);
 }
 
+/* Returns the grant's requester if this is a token's entry and the requester is not the subject, and otherwise "". */
+static inline struct slice guard_entry_requester(const struct guard_entry *entry)
+{
+    return slice_of(entry->text + entry->subject_len + entry->resource_len + entry->spiffe_len +
+                        entry->certificate_len + entry->token_len,
+                    entry->requester_len);
+}
+
+/* Sets the grant's resource, which may be a subtree, and one of its actions. Both point into the entry. */
+void guard_entry_get_access(const struct guard_entry *entry, struct slice *resource, struct slice *action);
 /* Returns the verdict of grant_allows() for this entry's grant. */
 enum grant_verdict guard_entry_allows(const struct guard_entry *entry, const struct grant_query *query, int64_t now_ms);
 /* Checks whether the grant's token identifies its subject. Like guard_entry_allows, but ignores the query's resource
@@ -153,6 +163,16 @@ bool guard_cache_accepts(const struct lapse_grant *grant);
 struct guard_entry *guard_cache_get(const struct guard_cache *cache, struct grant_id id);
 /* Returns true if the cached grant `later` extends the grant `earlier`, directly or through other cached grants. */
 bool guard_cache_extends(const struct guard_cache *cache, struct grant_id later, struct grant_id earlier);
+/* Returns true if the cached grant `id` extends another grant. */
+bool guard_cache_is_extension(const struct guard_cache *cache, struct grant_id id);
+/* Returns the expiry of the login that obtained the token of the cached grant `id`, or 0 if no login did. */
+int64_t guard_cache_token_until_ms(const struct guard_cache *cache, struct grant_id id);
+/* Returns true if the session of an earlier grant's token may continue under the cached grant `extension`. The rule of
+ * the extension must allow a token. If the point fails, the cluster knows only the session's grant, so the extension
+ * must also match each lock and logout that terminates the session. `has_unlisted_presenter` means that the session has
+ * a presenter other than its subject, which the cluster has not recorded (docs/design/exposures.md, rule E10). */
+bool guard_cache_continues_token(const struct guard_cache *cache, struct grant_id extension,
+                                 const struct grant_query *query, bool has_unlisted_presenter);
 /* Returns whether guard_cache_find needs more than LIMIT_GUARD_FAST_SEARCH_STEPS for the query. */
 bool guard_cache_is_slow(const struct guard_cache *cache, const struct grant_query *query, int64_t now_ms);
 
@@ -160,11 +180,12 @@ bool guard_cache_is_slow(const struct guard_cache *cache, const struct grant_que
 struct guard_search {
     const struct grant_query *query;
     int64_t time_ms;
-    struct grant_id earlier; /* The grant that the session leaves. */
-    struct grant_id likely;  /* A grant to try before a slow search, or zero. */
-    bool needs_extension;    /* Only the extensions of `earlier` are considered. */
-    bool is_wide;            /* The query's resource may be a subtree. */
-    bool may_be_slow;        /* Otherwise the search ends after LIMIT_GUARD_FAST_SEARCH_STEPS, and can miss a grant. */
+    struct grant_id earlier;     /* The grant that the session leaves. */
+    struct grant_id likely;      /* A grant to try before a slow search, or zero. */
+    bool needs_extension;        /* Only the extensions of `earlier` are considered, as for every query with a token. */
+    bool has_unlisted_presenter; /* See guard_cache_continues_token. */
+    bool is_wide;                /* The query's resource may be a subtree. */
+    bool may_be_slow; /* Otherwise the search ends after LIMIT_GUARD_FAST_SEARCH_STEPS, and can miss a grant. */
 };
 /* Returns a grant without `max_uses` that allows the query, or NULL. A complete search chooses like
  * guard_cache_find. */

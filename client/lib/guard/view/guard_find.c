@@ -192,8 +192,12 @@ static bool is_successor(const struct guard_cache *cache, const struct guard_ent
 {
     const struct guard_search *search = arg;
     struct grant_id id;
-    return lapse_is_ok(grant_id_parse(slice_str(entry->id), &id)) && grant_id_compare(id, search->earlier) != 0 &&
-           (!search->needs_extension || guard_cache_extends(cache, id, search->earlier));
+    if (!lapse_is_ok(grant_id_parse(slice_str(entry->id), &id)) || grant_id_compare(id, search->earlier) == 0)
+        return false;
+    if (search->query->token_sha256.len == 0)
+        return !search->needs_extension || guard_cache_extends(cache, id, search->earlier);
+    return guard_cache_extends(cache, id, search->earlier) &&
+           guard_cache_continues_token(cache, id, search->query, search->has_unlisted_presenter);
 }
 
 const struct guard_entry *guard_cache_find_successor(const struct guard_cache *cache, const struct guard_search *search)
@@ -256,6 +260,15 @@ enum grant_verdict guard_entry_allows(const struct guard_entry *entry, const str
                : verdict;
 }
 
+void guard_entry_get_access(const struct guard_entry *entry, struct slice *resource, struct slice *action)
+{
+    struct grant grant;
+    clear_grant(&grant);
+    grant_of(entry, &grant);
+    *resource = grant.resource;
+    *action = grant.actions[0];
+}
+
 enum grant_verdict guard_entry_identifies(const struct guard_entry *entry, const struct grant_query *query,
                                           int64_t now_ms)
 {
@@ -282,7 +295,7 @@ struct guard_match guard_cache_find_token(const struct guard_cache *cache, struc
         return match;
     if (query->subject.len == 0)
         query->subject = guard_entry_subject(match.entry);
-    query->requester = slice_of(token_of(match.entry).data + match.entry->token_len, match.entry->requester_len);
+    query->requester = guard_entry_requester(match.entry);
     query->token_login_key = slice_of(query->requester.data + query->requester.len, match.entry->token_login_len);
     match.verdict = guard_entry_allows(match.entry, query, now_ms);
     return match;

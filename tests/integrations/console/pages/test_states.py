@@ -157,13 +157,13 @@ class States(Pages):
         operator.press("Open the extended grant")
         operator.sees("has access", "Revoke now")
 
-    def test_an_extension_warns_only_about_the_sessions_of_a_token(self):
+    def test_an_extension_warns_only_about_a_token(self):
         grant = self.cluster.request_active()
         self.extend(grant, 3600_000)
         dev = self.visitor(self.cluster, "dev1")
-        self.assertNotIn("still end at", self.open(dev, "", "more work"))
+        self.assertNotIn("opens new sessions only until", self.open(dev, "", "more work"))
         self.cluster.grants("dev1", "SetToken", grant_id=grant.id, token_sha256=os.urandom(32))
-        dev.sees("still end at", clock_time(grant.deadline_ms))
+        dev.sees("opens new sessions only until", clock_time(grant.deadline_ms))
         self.nothing_serious(dev, "extended token")
 
     def test_an_ended_grant_shows_its_exposures(self):

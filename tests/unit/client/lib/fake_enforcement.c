@@ -94,6 +94,11 @@ static void grant_of(const struct fake_grant *fake, uint64_t revision, struct gr
     grant->uses = fake->uses;
     if (fake->token_sha256 != NULL)
         grant->token_sha256 = slice_of(fake->token_sha256, 32);
+    if (fake->token_login_key != NULL)
+        grant->token_login_key = slice_of(fake->token_login_key, LOGIN_KEY_BYTES);
+    grant->token_until_ms = fake->token_until_ms;
+    grant->token_rule = fake->token_rule;
+    grant->responsible = slice_str(fake->responsible);
     grant->revision = revision;
 }
 

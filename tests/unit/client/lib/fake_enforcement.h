@@ -29,6 +29,10 @@ struct fake_grant {
     const uint8_t *token_sha256; /* 32 bytes, or NULL */
     const char *requester;
     uint32_t extends; /* Number of the grant that this one extends, or 0. */
+    const char *responsible;
+    enum token_rule token_rule;
+    const uint8_t *token_login_key; /* 32 bytes, or NULL if no login obtained the token. */
+    int64_t token_until_ms;
 };
 
 /* A lock, whose name equals its target. If `kind` is not set, there is no lock. */
