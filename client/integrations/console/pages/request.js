@@ -159,7 +159,7 @@ async function submit(request, binds) {
 function Form({ rules, query }) {
   const [request, setRequest] = useState(() => begin(query));
   useLayoutEffect(() => keepDraft(request), [request]);
-  useEffect(() => () => state.get() === IN && keepDraft(null), []); // Discard the draft when the user leaves the form, but not after a logout.
+  useLayoutEffect(() => () => state.get() === IN && keepDraft(null), []); // Discard the draft when the user leaves the form, but not after a logout.
   const set = name => value => setRequest(before => ({ ...before, [name]: value }));
   const forecast = predictRule(rules, request);
   // The resources and actions that enforcement points serve. The page size is fixed.
