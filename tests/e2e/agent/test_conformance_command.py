@@ -81,8 +81,8 @@ FURTHER_DEFECTS = {
     "denies all users after a termination": (
         "contain-failures",
         {
-            TERMINATE: f"self._denies_all = True; {TERMINATE}",
-            'if response["permit"] is not True:': 'if response["permit"] is not True or hasattr(self, "_denies_all"):',
+            TERMINATE: f"Session.denies_all = True; {TERMINATE}",
+            'if response["permit"] is not True:': 'if response["permit"] is not True or hasattr(self, "denies_all"):',
         },
     ),
     "stops after an exception": (
