@@ -272,6 +272,7 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         second.kill()
         second.wait()
         async with lapse_session.Agent(self.program, address):  # It takes the second name, and watches the third.
+            await asyncio.sleep(0)  # Its first attempt finds the third name locked.
             third.kill()
             await asyncio.to_thread(self.cluster.lapse, "oncall", "revoke", grant.id, "--reason", "done", code=None)
             await asyncio.to_thread(self.wait_resolved)

@@ -5,7 +5,7 @@ The header X-Resource names the resource of a request, and X-User stands for the
 /healthz    is public, and returns whether it has a session.
 /identity   returns the session's subject and deadline, the process ID, and the header Authorization.
 /stream     sends data until it is cancelled.
-/sized      sends a body with a Content-Length, and completes the response a moment later.
+/sized      sends a body with a Content-Length, and completes the response after X-Linger seconds.
 /download   sends 64 MiB in one piece.
 /wait       creates the file NAME.started, and sends nothing until it is cancelled.
 /thread     awaits a thread that creates NAME.started, and runs until NAME.released exists.
@@ -73,7 +73,7 @@ def create_handlers(response, streaming_response, run_abandonable):
     async def sized(request):
         async def generate_and_linger():
             yield bytes(100_000)
-            await asyncio.sleep(0.02)
+            await asyncio.sleep(float(request.headers.get("x-linger", 0.02)))
 
         return streaming_response(generate_and_linger(), headers={"Content-Length": "100000"})
 

@@ -158,13 +158,14 @@ class Scenarios(AsgiCase):
         waiting = self.send_request("/wait", headers)
         eventually("the handler waits", self.get_marker(headers, "started").exists)
 
-        # This connection has completed a request of the revoked user, and now serves the bystander.
-        reused = http.client.HTTPConnection("127.0.0.1", self.port, timeout=WAIT_TIMEOUT_S)
-        self.addCleanup(reused.close)
-        reused.request("GET", "/identity", headers=headers)
-        reused.getresponse().read()
-        reused.request("GET", "/stream", headers=other)
-        bystanders.append(reused.sock)
+        # These connections have delivered a response to the revoked user, and now carry the bystander's request.
+        for path in "/identity", "/sized":
+            reused = http.client.HTTPConnection("127.0.0.1", self.port, timeout=WAIT_TIMEOUT_S)
+            self.addCleanup(reused.close)
+            reused.request("GET", path, headers=headers | {"X-Linger": "3600"})
+            reused.getresponse().read()
+            reused.request("GET", "/stream", headers=other)
+            bystanders.append(reused.sock)
 
         self.assertIn("ENFORCED", self.revoke(grant))
         for path, client in clients.items():
