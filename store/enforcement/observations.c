@@ -5,8 +5,8 @@
  *                               | ^------- a report of a later instance -------'
  *                               '-- report without `observed` --> resolved
  *
- * An instance must count as observing until it ends, even if its successor has taken over the exposure. A check-only
- * instance has no presenters, so its member `lists_presenters` records that. */
+ * An instance must count as observing until it ends, even if its successor has taken over the exposure. Its
+ * member `observes` records that. */
 #include "store/enforcement/observations.h"
 
 #include "store/enforcement/exposures.h"
@@ -118,8 +118,7 @@ void observation_note_end(struct store *store, uint32_t item)
 
 bool point_only_observes(const struct store *store, uint32_t item)
 {
-    const struct point_item *point = points_at(&store->points, item);
-    return point->termination == TERMINATION_NONE && point->lists_presenters;
+    return points_at(&store->points, item)->observes;
 }
 
 /* --- Queries ------------------------------------------------------------------------------------------------------ */

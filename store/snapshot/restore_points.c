@@ -61,6 +61,7 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .confined = point->confined,
         .presenters = strings_intern(&store->strings, point->presenters),
         .lists_presenters = point->lists_presenters,
+        .observes = point->observes,
         .boot_id = point->boot_id,
         .supervised_units = point->supervised_units,
         .process = point->process,

@@ -160,6 +160,7 @@ void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *
                        .confined = point->confined,
                        .presenters = string_at(chunks, point->presenters),
                        .lists_presenters = point->lists_presenters,
+                       .observes = point->observes,
                        .boot_id = point->boot_id,
                        .supervised_units = point->supervised_units,
                        .address = string_at(chunks, point->address),

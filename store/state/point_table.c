@@ -321,6 +321,8 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
         digest_put(&message, &hash, sizeof hash);
         digest_put(&message, item->boot_id.bytes, sizeof item->boot_id.bytes);
     }
+    if (item->observes)
+        digest_put(&message, &item->observes, sizeof item->observes);
     return digest_of_message(DIGEST_POINT, &message);
 }
 

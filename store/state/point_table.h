@@ -53,6 +53,7 @@ struct point_item {
     bool synchronizing;
     bool confined;
     bool lists_presenters; /* This member, `boot_id` and `presenters` are as in lapse.v1.Exposure. */
+    bool observes;         /* See point_only_observes(). */
     uint32_t lease_ms, grace_ms, max_work_ms, max_stale_ms;
     uint32_t supervised_units; /* As in lapse.v1.Registration. */
     struct random_id process, boot_id;
