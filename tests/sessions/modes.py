@@ -21,7 +21,7 @@ class ModeRun:
         self.site, self.random, self.cover = site, random.Random(f"{seed}/modes"), cover
         self.notes, self.names = [], itertools.count()
         self.marked = set()  # The paths for which the proxy only observes.
-        self.served = []  # The visits that the agent has seen, and that the proxy has served.
+        self.served = []  # The visits that were sent to a running agent, and that the proxy has served.
         self.grants = {}  # The active grant of each user and path.
         self.may_fail = site.mode == "observe"  # The mode has changed, and no step has waited for its end yet.
 
@@ -40,12 +40,22 @@ class ModeRun:
             self.served.append(visit)
         return visit.status == 200 or visit.is_marked
 
+    def lose_check(self, user, path):
+        """Lets the proxy serve a request whose check it has abandoned."""
+        self.notes.append(f"{user} requests {path}, and the check is lost")
+        visit = self.site.visit(user, path, is_marked=True, is_lost=True)
+        visit.is_observed = True
+        self.served.append(visit)
+
     def step_visit(self):
         """Returns a new user, who usually has a grant, and the path that this user has requested."""
         user, path = f"visitor{next(self.names)}", self.random.choice(list(RESOURCES))
         if self.random.random() < 0.7:
             self.grants[user, path] = self.site.grant(user, RESOURCES[path])
-        self.visit(user, path)
+        if self.is_running() and path in self.marked and self.random.random() < 0.2:
+            self.lose_check(user, path)
+        else:
+            self.visit(user, path)
         return user, path
 
     def end_access(self, arguments, is_affected):

@@ -2,10 +2,12 @@
 a real agent. Unlike a real proxy, it can change between marked and unmarked checks at once."""
 
 import contextlib
+import http.client
 import re
 import select
 import signal
 import socket
+import struct
 
 from tests.support.harness import LAPSE, eventually, free_ports
 from tests.support.proxies import Process, fetch
@@ -25,9 +27,10 @@ action = read
 
 
 class Visit:
-    """A client's connection, and the agent's response to its only check. The status is 0 if no agent responded."""
+    """A client's connection, and the agent's response to its only check. The status is 0 if no agent responded.
+    With `is_lost`, the proxy abandons the check while the agent is paused."""
 
-    def __init__(self, site, user, path, is_marked):
+    def __init__(self, site, user, path, is_marked, is_lost):
         self.user, self.path, self.is_marked = user, path, is_marked
         self.client = socket.create_connection(("127.0.0.1", site.port))
         self.server = site.listener.accept()[0]
@@ -38,7 +41,18 @@ class Visit:
             "X-Real-IP": "127.0.0.1",
             "X-Client-Connection": f"127.0.0.1 {self.client.getsockname()[1]} 127.0.0.1 {site.port} HTTP/1.1",
         } | ({"X-Forwarded-User": user} if user else {})
-        self.status, self.headers, _ = fetch(site.agent_port, "/observe" if is_marked else "/auth", headers)
+        endpoint = "/observe" if is_marked else "/auth"
+        if not is_lost:
+            self.status, self.headers, _ = fetch(site.agent_port, endpoint, headers)
+            return
+        self.status, self.headers = 0, {}
+        site.agent.send(signal.SIGSTOP)
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", site.agent_port)) as check:
+            check.request("GET", endpoint, headers=headers)
+            check.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        site.agent.send(signal.SIGCONT)
+        for _ in range(2):  # The agent has then completed the turn in which it closed that connection.
+            fetch(site.agent_port, "/healthz")
 
     def is_open(self):
         """Asks the proxy's socket, which the agent resets. No side sends data, so only an error makes it readable."""
@@ -105,8 +119,8 @@ ports = {self.port}
         self.agent.stop(sig)
         self.start()
 
-    def visit(self, user, path="/wiki/home", is_marked=False):
-        visit = Visit(self, user, path, is_marked)
+    def visit(self, user, path="/wiki/home", is_marked=False, is_lost=False):
+        visit = Visit(self, user, path, is_marked, is_lost)
         self.callback(visit.close)
         return visit
 

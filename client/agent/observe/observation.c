@@ -50,6 +50,7 @@ struct observation {
     int64_t reset_ms; /* The boot time at which a reset of the connections began, or 0 if none is in progress. */
     /* The connections must be listed again, because the proxy may have failed open until the listeners started. */
     bool repeats_reset;
+    bool has_lost_check; /* Any connection may have carried a marked check, so the next reset spares none. */
     bool is_stopped;
     atomic_bool awaits_first_check; /* The agent has observed since its first start, and has received no check. */
     /* Boot times: of observation_load, of the latest tick, and of the latest tick that did not follow a pause. */
@@ -234,6 +235,7 @@ void observation_note_loss(struct observation *observation, const char *cause)
             save_state(observation);
         report_state(observation);
     }
+    observation->has_lost_check |= observed_resources_mark_unswitched(&observation->resources, now_us / 1000);
     guard_record_gap(observation->guard, REASON_CHECKS_LOST, observation->running_us - CHECK_TIMEOUT_US);
     if (now_us >= observation->loss_log_us) {
         log_warn("observed checks were lost, so the denials are incomplete, and locks of subjects exit with code 7",
@@ -261,7 +263,12 @@ static void begin_reset(struct observation *observation, int64_t now_ms)
     const bool is_due = observation->reset_ms == 0 &&
                         (observation->repeats_reset ||
                          observed_resources_need_reset(&observation->resources, now_ms - observation->quiet_ms));
+    const bool spares_none = is_due && observation->has_lost_check;
+    if (is_due)
+        observation->has_lost_check = false;
     CHECK(pthread_mutex_unlock(&observation->lock) == 0);
+    if (spares_none)
+        connections_note_all_marked(observation->connections);
     if (!is_due || !connections_reset_unsupervised(observation->connections))
         return;
     CHECK(pthread_mutex_lock(&observation->lock) == 0);

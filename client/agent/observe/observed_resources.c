@@ -39,6 +39,17 @@ bool observed_resources_mark(struct observed_resources *resources, const char *s
     return observed_resources_add(resources, is_exact ? resource : subtree, now_ms);
 }
 
+bool observed_resources_mark_unswitched(struct observed_resources *resources, int64_t now_ms)
+{
+    bool is_found = false;
+    for (uint32_t i = 0; i < resources->n; i++)
+        if (!resources->entries[i].is_switched) {
+            resources->entries[i].marked_ms = now_ms;
+            is_found = true;
+        }
+    return is_found;
+}
+
 void observed_resources_switch(struct observed_resources *resources, const char *pattern)
 {
     for (uint32_t i = 0; i < resources->n; i++) {

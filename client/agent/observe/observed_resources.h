@@ -32,6 +32,9 @@ bool observed_resources_add(struct observed_resources *resources, const char *pa
  * to record the whole subtree. Returns true if the set of patterns has changed. */
 bool observed_resources_mark(struct observed_resources *resources, const char *subtree, const char *resource,
                              int64_t now_ms);
+/* Records a lost check, which may have been a marked one for any entry that is not switched. Returns true if there is
+ * such an entry. */
+bool observed_resources_mark_unswitched(struct observed_resources *resources, int64_t now_ms);
 /* Records an unmarked check for a resource, or for an unknown resource of a subtree. */
 void observed_resources_switch(struct observed_resources *resources, const char *pattern);
 /* Sets `is_unmapped` in all entries. */

@@ -206,6 +206,19 @@ def test_G5_switching_only_the_agent_never_lets_a_revocation_succeed(cluster):
         revoke_new_grant(site, 0)
 
 
+def test_G5_the_switch_of_a_proxy_closes_the_connection_of_a_lost_check(cluster):
+    with open_site(cluster, "missed", "enforce") as site:
+        site.start()
+        site.visit("dev1", is_marked=True)
+        site.visit("dev1", "/admin/users", is_marked=True)
+        site.visit("dev1", "/admin/users")  # The reset for this resource also closes the wiki's connection.
+        eventually("only the wiki is observed", lambda: site.list_observed() == ["web/missed/wiki/home"])
+        lost = site.visit("dev2", is_marked=True, is_lost=True)
+        site.visit("dev1")
+        eventually("nothing is observed", lambda: not site.list_observed())
+        assert not lost.is_open()
+
+
 def test_envoy_marks_a_check_with_a_context_extension(cluster):
     (port,) = free_ports(1)
     messages, services = envoy.load_stubs(cluster.dir)
