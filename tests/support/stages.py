@@ -80,6 +80,14 @@ class Observed(Staged):
         super().__init__(cluster, application_port, check_port=free_ports(1)[0])
         self.agent.ready_port = self.agent_port
 
+    def configure(self):
+        arguments = super().configure()
+        if self.name == "nginx":  # With the default of 512, a burst of requests makes nginx close other connections.
+            file = self.dir / "nginx.conf"
+            limits = "worker_rlimit_nofile 2048;\nevents { worker_connections 2048; }"
+            file.write_text(replace(file.read_text(), {"events {}": limits}))
+        return arguments
+
     def address(self):
         return "unix//run/lapse-agent/http.sock"
 
