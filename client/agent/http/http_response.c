@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "client/agent/http/denial_page.h"
+#include "client/agent/http/plain_json.h"
 #include "client/agent/limits.h"
 #include "client/lib/text/value.h"
 #include "net/http1/http1_server.h"
@@ -132,8 +133,26 @@ json_t *http_respond_members(const struct agent_response *response)
                      (json_int_t)decision->staleness_ms, "valid_for_ms", (json_int_t)decision->valid_for_ms);
 }
 
+/* Sends an ordinary permit without building a tree. Its subject must need no escape sequence. */
+static enum MHD_Result send_plain_permit(struct MHD_Connection *connection, const struct agent_response *response)
+{
+    const struct lapse_guard_decision *decision = &response->decision;
+    char text[sizeof decision->subject + sizeof decision->grant + 256];
+    const int len = snprintf(
+        text, sizeof text,
+        "{\"permit\":true,\"reason\":\"ALLOWS\",\"detail\":\"\",\"subject\":\"%s\",\"grant\":\"%s\","
+        "\"epoch\":%lld,\"revision\":%lld,\"staleness_ms\":%lld,\"valid_for_ms\":%lld,\"deadline_ms\":%lld}",
+        decision->subject, decision->grant, (long long)decision->epoch, (long long)decision->revision,
+        (long long)decision->staleness_ms, (long long)decision->valid_for_ms, (long long)decision->deadline_ms);
+    CHECK(len > 0 && (size_t)len < sizeof text);
+    return http1_respond(connection, MHD_HTTP_OK, HTTP1_JSON, NULL, 0, slice_of(text, (size_t)len));
+}
+
 enum MHD_Result http_respond_json(struct MHD_Connection *connection, const struct agent_response *response)
 {
+    if (response->permit && strcmp(response->reason, "ALLOWS") == 0 && response->detail[0] == '\0' &&
+        plain_json_is_string(response->decision.subject))
+        return send_plain_permit(connection, response);
     json_t *json = http_respond_members(response);
     if (json != NULL && response->permit)
         CHECK(json_object_set_new(json, "deadline_ms", json_integer(response->decision.deadline_ms)) == 0);
@@ -148,28 +167,30 @@ enum MHD_Result http_respond_json(struct MHD_Connection *connection, const struc
 
 /* --- The check request -------------------------------------------------------------------------------------------- */
 
-/* Copies a string member. jansson has already rejected embedded NUL characters. */
-static lapse_result parse_text(const json_t *value, const char *key, char *out, size_t size, struct lapse_error *error)
+/* In the following functions, `value` is NULL if the member is not a string. The parsers have already rejected embedded
+ * NUL characters. */
+
+static lapse_result parse_text(const char *value, const char *key, char *out, size_t size, struct lapse_error *error)
 {
-    if (!json_is_string(value) || !slice_to_cstr(slice_str(json_string_value(value)), out, size))
+    if (value == NULL || !slice_to_cstr(slice_str(value), out, size))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a string of at most %zu bytes", key, size - 1);
     return lapse_ok();
 }
 
-static lapse_result parse_hash(const json_t *value, const char *key, uint8_t hash[32], bool *is_present,
+static lapse_result parse_hash(const char *value, const char *key, uint8_t hash[32], bool *is_present,
                                struct lapse_error *error)
 {
-    if (!json_is_string(value) || !value_parse_hex(json_string_value(value), hash, 32))
+    if (value == NULL || !value_parse_hex(value, hash, 32))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be 64 hexadecimal digits", key);
     *is_present = true;
     return lapse_ok();
 }
 
 /* Parses a PEM certificate. It supplies the client's identity and the hashes that grants and logins are bound to. */
-static lapse_result parse_certificate(const json_t *value, struct agent_check_request *check, struct lapse_error *error)
+static lapse_result parse_certificate(const char *value, struct agent_check_request *check, struct lapse_error *error)
 {
     struct request_attributes presented = {.spiffe_id = ""};
-    if (!json_is_string(value) || !agent_certificate_read(slice_str(json_string_value(value)), &presented))
+    if (value == NULL || !agent_certificate_read(slice_str(value), &presented))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate must be a PEM-encoded certificate");
     memcpy(check->spiffe_id, presented.spiffe_id, sizeof check->spiffe_id);
     memcpy(check->certificate_sha256, presented.certificate_hash, sizeof check->certificate_sha256);
@@ -187,7 +208,7 @@ static lapse_result parse_revision(const json_t *value, struct agent_check_reque
     return lapse_ok();
 }
 
-static lapse_result parse_address(const json_t *value, struct agent_check_request *check, struct lapse_error *error)
+static lapse_result parse_address(const char *value, struct agent_check_request *check, struct lapse_error *error)
 {
     struct network parsed;
     lapse_result result = parse_text(value, "address", check->address, sizeof check->address, error);
@@ -196,16 +217,15 @@ static lapse_result parse_address(const json_t *value, struct agent_check_reques
     return result;
 }
 
-static lapse_result parse_program(const json_t *value, struct agent_check_request *check, struct lapse_error *error)
+static lapse_result parse_program(const char *value, struct agent_check_request *check, struct lapse_error *error)
 {
-    lapse_result result =
-        value == NULL ? lapse_ok() : parse_text(value, "program", check->program, sizeof check->program, error);
-    if (lapse_is_ok(result) && value != NULL && check->program[0] == '\0')
+    lapse_result result = parse_text(value, "program", check->program, sizeof check->program, error);
+    if (lapse_is_ok(result) && check->program[0] == '\0')
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "program must be the ID returned by GET /v1/connections");
     return result;
 }
 
-static lapse_result parse_connection(const json_t *value, struct agent_check_request *check, struct lapse_error *error)
+static lapse_result parse_connection(const char *value, struct agent_check_request *check, struct lapse_error *error)
 {
     struct agent_reported_connection reported = {.protocol.len = 0};
     if (check->program[0] != '\0') {
@@ -215,24 +235,24 @@ static lapse_result parse_connection(const json_t *value, struct agent_check_req
             result = printable_validate(slice_str(name), LIMIT_PROGRAM_CONNECTION_NAME, "connection", error);
         return result;
     }
-    if (json_is_string(value))
-        agent_connection_split(slice_str(json_string_value(value)), &reported);
-    if (!json_is_string(value) || !agent_connection_parse(&reported, &check->connection))
+    if (value != NULL)
+        agent_connection_split(slice_str(value), &reported);
+    if (value == NULL || !agent_connection_parse(&reported, &check->connection))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "connection must be \"ADDRESS PORT ADDRESS PORT PROTOCOL\", with the client's address first "
                           "and the server's second");
     return lapse_ok();
 }
 
-static lapse_result parse_token(const json_t *value, struct agent_check_request *check, struct lapse_error *error)
+static lapse_result parse_token(const char *value, struct agent_check_request *check, struct lapse_error *error)
 {
-    if (!json_is_string(value) || !token_hash(slice_str(json_string_value(value)), check->token_sha256))
+    if (value == NULL || !token_hash(slice_str(value), check->token_sha256))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token must be " TOKEN_PREFIX " followed by 43 characters");
     check->has_token = true;
     return lapse_ok();
 }
 
-static lapse_result parse_member(const char *key, const json_t *value, struct agent_check_request *check,
+static lapse_result parse_member(const char *key, const char *value, struct agent_check_request *check,
                                  struct lapse_error *error)
 {
     if (strcmp(key, "subject") == 0)
@@ -253,8 +273,6 @@ static lapse_result parse_member(const char *key, const json_t *value, struct ag
         return parse_hash(value, key, check->key_sha256, &check->has_key, error);
     if (strcmp(key, "token") == 0)
         return parse_token(value, check, error);
-    if (strcmp(key, "revision") == 0)
-        return parse_revision(value, check, error);
     if (strcmp(key, "program") == 0)
         return lapse_ok(); /* The caller has already parsed this member. */
     if (strcmp(key, "connection") == 0)
@@ -265,31 +283,62 @@ static lapse_result parse_member(const char *key, const json_t *value, struct ag
                       key);
 }
 
+/* Derives and validates the members that depend on others. */
+static lapse_result complete_check(struct agent_check_request *check, bool has_pem, struct lapse_error *error)
+{
+    if (check->subject[0] == '\0' && has_pem)
+        memcpy(check->subject, check->spiffe_id, sizeof check->spiffe_id);
+    if ((check->program[0] == '\0') != (check->program_connection[0] == '\0'))
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "a request with \"program\" also requires \"connection\", the program's name for the connection");
+    return lapse_ok();
+}
+
 lapse_result http_check_from_json(json_t *object, struct agent_check_request *check, struct lapse_error *error)
 {
     const char *key;
-    json_t *value;
+    json_t *value = json_object_get(object, "program");
     struct agent_check_request taken = {.revision = 0};
     /* Parse "program" first, because it determines the format of "connection". */
-    lapse_result result = parse_program(json_object_get(object, "program"), &taken, error);
+    lapse_result result = value == NULL ? lapse_ok() : parse_program(json_string_value(value), &taken, error);
     json_object_foreach (object, key, value)
         if (lapse_is_ok(result))
-            result = parse_member(key, value, &taken, error);
-    if (taken.subject[0] == '\0' && json_object_get(object, "certificate") != NULL)
-        memcpy(taken.subject, taken.spiffe_id, sizeof taken.spiffe_id);
-    if (lapse_is_ok(result) && (taken.program[0] == '\0') != (taken.program_connection[0] == '\0'))
-        result = lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "a request with \"program\" also requires \"connection\", the program's name for the connection");
+            result = strcmp(key, "revision") == 0 ? parse_revision(value, &taken, error)
+                                                  : parse_member(key, json_string_value(value), &taken, error);
+    if (lapse_is_ok(result))
+        result = complete_check(&taken, json_object_get(object, "certificate") != NULL, error);
     if (lapse_is_ok(result))
         *check = taken;
     return result;
+}
+
+/* Like http_check_from_json, for a plain object (plain_json.h). Returns false if jansson must parse the body, which
+ * includes every invalid request. */
+static bool parse_plain_check(struct slice json, struct agent_check_request *check)
+{
+    struct plain_json object;
+    struct agent_check_request taken = {.revision = 0};
+    if (!plain_json_parse(json, &object))
+        return false;
+    const struct plain_member *program = plain_json_get(&object, "program");
+    if (program != NULL && (program->is_array || !lapse_is_ok(parse_program(program->value, &taken, NULL))))
+        return false;
+    for (const struct plain_member *member = object.members; member < object.members + object.n_members; member++)
+        if (member->is_array || !lapse_is_ok(parse_member(member->key, member->value, &taken, NULL)))
+            return false;
+    if (!lapse_is_ok(complete_check(&taken, plain_json_get(&object, "certificate") != NULL, NULL)))
+        return false;
+    *check = taken;
+    return true;
 }
 
 lapse_result http_check_parse(struct slice json, struct agent_check_request *check, struct lapse_error *error)
 {
     json_error_t where;
     lapse_result result;
+    if (parse_plain_check(json, check))
+        return lapse_ok();
     json_t *object = json_loadb((const char *)json.data, json.len, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(object))
         result = http_check_from_json(object, check, error);

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "client/agent/handover/handover.h"
 #include "client/agent/http/http_response.h"
+#include "client/agent/http/plain_json.h"
 #include "client/limits.h"
 
 #define NO_PROGRAMS                                                                                                    \
@@ -17,6 +18,7 @@
 #define RESPONSE_HEADERS                                                                                               \
     "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-store\r\n"                                \
     "X-Content-Type-Options: nosniff\r\n"
+#define ENDED_RESPONSE "{\"ended\":true}"
 /* Interval between attempts to write to a socket whose buffer is full. */
 #define RETRY_MS 5
 
@@ -217,6 +219,23 @@ static lapse_result confirm_connections(struct programs *programs, const char *p
     return result;
 }
 
+/* Applies a plain report of closed connections (plain_json.h). Returns false if jansson must parse the body, which
+ * includes every report that fails. Reports are idempotent, so they can be applied again. */
+static bool confirm_plain_report(struct programs *programs, struct slice body)
+{
+    struct plain_json object;
+    if (!plain_json_parse(body, &object) || object.n_members != 2)
+        return false;
+    const struct plain_member *program = plain_json_get(&object, "program"), *ended = plain_json_get(&object, "ended");
+    if (program == NULL || program->is_array || ended == NULL)
+        return false;
+    const char *name = ended->value;
+    for (uint32_t i = 0; i < ended->n_strings; i++, name += strlen(name) + 1)
+        if (!lapse_is_ok(programs_ended(programs, program->value, name, NULL)))
+            return false;
+    return true;
+}
+
 enum MHD_Result program_events_update(struct MHD_Connection *connection, struct programs *programs, struct slice body)
 {
     const char *program, *recorded, *response = NULL;
@@ -225,10 +244,12 @@ enum MHD_Result program_events_update(struct MHD_Connection *connection, struct 
     lapse_result result;
     if (programs == NULL)
         return http_respond_error(connection, MHD_HTTP_NOT_FOUND, LAPSE_FAILED_PRECONDITION, NO_PROGRAMS);
+    if (confirm_plain_report(programs, body))
+        return http_respond_evaluated(connection, ENDED_RESPONSE);
     json_t *json = json_loadb((const char *)body.data, body.len, JSON_REJECT_DUPLICATES, NULL);
     if (json_unpack(json, "{s:s,s:o!}", "program", &program, "ended", &ended) == 0 && is_name_or_names(ended)) {
         result = confirm_connections(programs, program, ended, &error);
-        response = "{\"ended\":true}";
+        response = ENDED_RESPONSE;
     } else if (json_unpack(json, "{s:s,s:s!}", "program", &program, "record", &recorded) == 0) {
         result = programs_record(programs, program, recorded, &error);
         response = "{\"recorded\":true}";

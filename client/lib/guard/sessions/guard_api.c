@@ -325,6 +325,18 @@ static lapse_result start_session(struct lapse_guard *guard, const struct lapse_
     return lapse_ok();
 }
 
+/* Returns true if the guard's thread checks its deferred sessions, and therefore all deadlines, well before the cluster
+ * time `due_ms`. The factor 2 covers the drift of the clocks. */
+GUARD_NEEDS_MUTEX
+static bool is_checked_before(const struct lapse_guard *guard, int64_t due_ms)
+{
+    const int64_t check_us = guard->shared->sessions.record_check_us;
+    if (check_us == INT64_MAX)
+        return false;
+    const struct session_time now = guard_session_time(guard);
+    return now.ms + 2 * (max_i64(check_us - now.us, 0) / 1000 + 1) < due_ms;
+}
+
 static lapse_result begin_session(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                   struct session_traits traits, struct lapse_guard_decision *decision,
                                   struct lapse_guard_session **session, struct lapse_error *error)
@@ -354,7 +366,8 @@ static lapse_result begin_session(struct lapse_guard *guard, const struct lapse_
     result = start_session(guard, options, grant, retainer, traits, decision, session, error);
     if (is_retained)
         guard_retainers_release(&guard->shared->retainers, retainer, false, guard_now_us(guard));
-    const bool sooner = guard_sessions_due_ms(&guard->shared->sessions) < due_ms ||
+    const int64_t new_due_ms = guard_sessions_due_ms(&guard->shared->sessions);
+    const bool sooner = (new_due_ms < due_ms && !is_checked_before(guard, new_due_ms)) ||
                         guard->shared->sessions.record_check_us < record_check_us;
     guard_mutex_unlock(guard);
     if (is_retained)

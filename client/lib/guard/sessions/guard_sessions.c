@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
+#include "base/random.h"
 #include "client/lib/guard/deferred_sessions.h"
 #include "client/lib/guard/guard_handover.h"
 #include "client/lib/guard/limits.h"
@@ -687,6 +688,8 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     }
     if (terms->restored_id != NULL)
         memcpy(session->id, terms->restored_id, sizeof session->id);
+    else if (terms->record_us != 0) /* Each request can be such a session, so avoid the cost of a call into OpenSSL. */
+        random_bytes(session->id, sizeof session->id);
     else
         CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
     session->data = terms->data;
