@@ -1,7 +1,7 @@
 """Finds the client's connection of an ASGI request.
 
 ASGI has no message that resets a connection, and servers close a connection only after its buffers have been sent. The
-function `send` is bound to the server's objects, so this module follows it to the transport.
+functions `send` and `receive` are bound to the server's objects, so this module follows them to the transport.
 """
 
 import asyncio
@@ -60,20 +60,28 @@ class Connection:
         return ssl.DER_cert_to_PEM_cert(der) if der else None
 
 
-def find_connection(send: Any) -> Connection | None:
-    """Returns None if the server is unknown, or if outer middleware passes the messages through a queue."""
+def find_connection(receive: object, send: object) -> Connection | None:
+    """Returns None if the server is unknown, or if outer middleware hides the server's functions."""
+    # Starlette's BaseHTTPMiddleware sends through a queue, but its `wrapped_receive` still leads to uvicorn's objects.
+    return _follow(send, "send", "send") or _follow(receive, "receive", "wrapped_receive")
+
+
+def _follow(function: Any, name: str, alias: str) -> Connection | None:
+    """Unwraps a function. Each wrapper must store the next function under `name`, or in a closure under `alias`."""
     for _ in range(MAX_WRAPPERS):
-        if owner := getattr(send, "__self__", None):
+        if (owner := getattr(function, "__self__", None)) is not None:
             # uvicorn's objects have a transport. Hypercorn's have another `send`, and the last one has a StreamWriter.
             if transport := getattr(getattr(owner, "writer", owner), "transport", None):
                 return _describe_transport(transport)
-            send = getattr(owner, "send", None)
-        elif isinstance(send, functools.partial):
-            if send.args and hasattr(send.args[0], "transport"):  # Daphne binds a protocol of Twisted.
-                return _describe_transport(send.args[0].transport)
-            send = send.keywords.get("send")
-        elif getattr(send, "__closure__", None) and "send" in send.__code__.co_freevars:
-            send = send.__closure__[send.__code__.co_freevars.index("send")].cell_contents
+            function = getattr(owner, name, None)
+        elif isinstance(function, functools.partial):
+            if function.args and hasattr(function.args[0], "transport"):  # Daphne binds a protocol of Twisted.
+                return _describe_transport(function.args[0].transport)
+            function = function.keywords.get(name)
+        elif getattr(function, "__closure__", None):
+            cells = dict(zip(function.__code__.co_freevars, function.__closure__, strict=True))
+            cell = cells.get(name) or cells.get(alias)
+            function = cell and cell.cell_contents
         else:
             break
     return None

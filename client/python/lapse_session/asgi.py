@@ -69,7 +69,7 @@ class Middleware:
         if scope["type"] == "http" and (scope.get("raw_path") or b"").partition(b"?")[0] in self._public:
             return await self.app(scope, receive, send)
 
-        connection = find_connection(send)
+        connection = find_connection(receive, send)
         exchange, session = Exchange(scope, receive, send, connection), None
         try:
             request = await self._describe_request(scope, token, connection)

@@ -141,6 +141,14 @@ def create_starlette():
         api.websocket(path)(websocket)
     api.add_middleware(Middleware, **OPTIONS)
     api.add_middleware(CORSMiddleware, allow_origins=["*"])  # It runs first, and wraps the server's `send`.
+    if os.environ.get("OUTER") == "queue":
+        api.middleware("http")(lambda request, call_next: call_next(request))
+    if os.environ.get("OUTER") == "opaque":
+
+        async def hide_socket(scope, *functions):
+            await api(scope, lambda: functions[0](), lambda message: functions[1](message))
+
+        return hide_socket
     return api
 
 

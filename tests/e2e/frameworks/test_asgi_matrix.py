@@ -2,6 +2,7 @@
 
 Each framework runs on each server, and each server runs on Debian's Python and on the python3 in PATH."""
 
+import http.client
 import os
 import sys
 
@@ -10,7 +11,7 @@ import pytest
 from tests.e2e.agent.packages import PYTHON
 from tests.e2e.frameworks import asgi_scenarios as scenarios
 from tests.support import documents, pypi
-from tests.support.harness import BUILD, ROOT, eventually, run
+from tests.support.harness import BUILD, ROOT, WAIT_TIMEOUT_S, eventually, run
 from tests.support.proxies import fetch
 
 pytestmark = pytest.mark.external
@@ -47,6 +48,30 @@ def test_G5_a_proxy_behind_the_middleware_passes_the_conformance_test():
     path = f"{PYTHON}:{pypi.fetch('asgi', 'python3', PACKAGES)}"
     proxy = "env", f"PYTHONPATH={path}", "python3", "-B", scenarios.HERE / "asgi_proxy.py", "{port}", "{upstream}"
     run(ROOT / "scripts/conformance", *proxy, env=os.environ | {"LAPSE_BUILD": str(BUILD)})
+
+
+class OuterMiddleware(scenarios.AsgiCase):
+    python, packages, framework = "python3", PACKAGES, "fastapi"
+
+    def test_G5_a_connection_is_reset_behind_middleware_with_a_queue(self):
+        with self.run_server("queue", OUTER="queue") as server:
+            grant, headers = self.create_user(port=server.port)
+            clients = [self.start_transfer(path, headers, server.port) for path in ("/stream", "/download")]
+            self.assertIn("ENFORCED", self.revoke(grant))
+            for client in clients:
+                self.assert_is_reset(client)
+
+    def test_a_response_is_aborted_if_its_connection_cannot_be_reset(self):
+        with self.run_server("hidden", OUTER="opaque") as server:
+            grant, headers = self.create_user(port=server.port)
+            client = http.client.HTTPConnection("127.0.0.1", server.port, timeout=WAIT_TIMEOUT_S)
+            self.addCleanup(client.close)
+            client.request("GET", "/stream", headers=headers)
+            response = client.getresponse()
+            output = self.revoke(grant)
+            self.assertRegex(output, "(?s)ENFORCED.*Not supervised: .* buffered data unless the server resets")
+            self.assertRaises(http.client.IncompleteRead, response.read)
+            self.assertEqual(server.log().count("cannot reset connections"), 1)
 
 
 class Readme(scenarios.AsgiCase):
