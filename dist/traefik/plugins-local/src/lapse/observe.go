@@ -14,7 +14,8 @@ var (
 	observations = make(chan struct{}, maxObservations)
 	dropReports  = make(chan struct{}, 1)
 	agentClient  = &http.Client{
-		Timeout: time.Second,
+		// No request waits for a check, and a short timeout could expire before a busy Traefik has sent it.
+		Timeout: time.Minute,
 		// The agent closes an idle connection after 75 seconds.
 		Transport: &http.Transport{MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute},
 	}
@@ -32,6 +33,8 @@ func newObserver(next http.Handler, url string) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The report makes the agent record a gap. One pending report is enough.
+	reportDrop := func() { startRequest(dropReport, dropReports, func() {}) }
 	return http.HandlerFunc(func(writer http.ResponseWriter, request *http.Request) {
 		check := template.Clone(template.Context())
 		check.Header.Set("X-Forwarded-Method", request.Method)
@@ -40,30 +43,28 @@ func newObserver(next http.Handler, url string) (http.Handler, error) {
 		check.Header.Set("X-Forwarded-For", request.Header.Get("X-Real-IP"))
 		check.Header.Set("X-Forwarded-User", request.Header.Get("X-Forwarded-User"))
 		check.Header.Set("X-Client-Connection", request.Header.Get("X-Client-Connection"))
-		if !startRequest(check, observations) {
-			// The report makes the agent record a gap. One pending report is enough.
-			startRequest(dropReport, dropReports)
-		}
+		startRequest(check, observations, reportDrop)
 		next.ServeHTTP(writer, request)
 	}), nil
 }
 
-// startRequest sends the request in the background. It returns false if slots is full.
-func startRequest(request *http.Request, slots chan struct{}) bool {
+// startRequest sends the request in the background. It calls onFailure if slots is full, or if the request fails.
+func startRequest(request *http.Request, slots chan struct{}, onFailure func()) {
 	select {
 	case slots <- struct{}{}:
-		go sendRequest(request, slots)
-		return true
+		go sendRequest(request, slots, onFailure)
 	default:
-		return false
+		onFailure()
 	}
 }
 
-// sendRequest sends one request, ignores the result, and frees the request's slot.
-func sendRequest(request *http.Request, slots chan struct{}) {
+// sendRequest sends one request, ignores the response, and frees the request's slot.
+func sendRequest(request *http.Request, slots chan struct{}, onFailure func()) {
 	if response, err := agentClient.Do(request); err == nil {
 		_, _ = io.Copy(io.Discard, response.Body)
 		_ = response.Body.Close()
+	} else {
+		onFailure()
 	}
 	<-slots
 }
