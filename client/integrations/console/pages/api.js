@@ -4,7 +4,7 @@
 // request ID, so the cluster applies a retry only once. During an outage, a single node serves reads, and writes fail quickly.
 
 import { observable } from './observable.js';
-import { CallError, authenticatedFetch, errorOf, waitForLogin } from './session.js';
+import { CallError, authenticatedFetch, errorOf, refreshInfo, waitForLogin } from './session.js';
 import { updateClusterTime, pause } from './time.js';
 
 const READ_MS = 60_000,
@@ -188,11 +188,14 @@ export async function change(method, message, conditions = {}) {
 export const callNode = (node, method, { signal, timeoutMs = ATTEMPT_MS } = {}) =>
   attempt(method, {}, { signal, node, timeoutMs });
 
-/** Returns whether a quorum responds to a cheap read in time. A refusal also counts as a response. */
+/** Returns whether a quorum responds to a cheap read in time. A refusal also counts as a response, and can mean that the user is locked. */
 export const hasQuorum = () =>
   attempt('Policies/List', { prefix: 'zzzz', page_size: 1 }, { timeoutMs: PULSE_MS }).then(
     () => true,
-    error => !WITHOUT_OUTCOME.has(error.code),
+    error => {
+      if (error.code === 'permission_denied') refreshInfo();
+      return !WITHOUT_OUTCOME.has(error.code);
+    },
   );
 
 /** Yields the responses of a list method, page by page. */

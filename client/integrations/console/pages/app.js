@@ -15,14 +15,15 @@ import { Outage, begin as watchForOutages } from './outage.js';
 import { ROLES } from './policy.js';
 import { land, link, route } from './route.js';
 import * as session from './session.js';
-import { person, plain } from './text.js';
-import { Button, Command, Failure, Icon, Loading, Notices, ignoreSecondClicks, useAction } from './ui.js';
+import { list, person, plain, prose } from './text.js';
+import { Button, Command, Failure, Icon, Loading, Notices, PageHead, ignoreSecondClicks, useAction } from './ui.js';
 import { Agents, useAgentCount } from './agents.js';
 import { Cluster } from './cluster.js';
 import { Denials } from './denials.js';
 import { LAST_DAY, Probes } from './probes.js';
 import { Evidence } from './evidence.js';
 import { Exposures, useExposureCount } from './exposures.js';
+import { GrantDialog } from './grant_dialogs.js';
 import { useHoldCount } from './holds.js';
 import { MyAccess } from './my_access.js';
 import { Queue } from './queue.js';
@@ -58,6 +59,13 @@ const PAGES = [
   },
   { path: 'evidence', name: 'Evidence', icon: 'evidence', page: Evidence, roles: ['operator', 'auditor'] },
 ];
+/** The routes that are useless without one of these roles, because the cluster would reject their forms. */
+const REQUIRED_ROLES = new Map([
+  ['waiting/', ['approver']],
+  ['revoke/', ['operator', 'approver']],
+  ['revoke/lock', ['operator']],
+  ['revoke/offboard', ['operator']],
+]);
 /** The pages of optional features. `method` returns a feature's entries in `list`, and the event `after` announces a new entry. */
 const FEATURES = {
   agents: { method: 'Tasks/List', list: 'tasks', after: 'EVENT_TASK_STARTED' },
@@ -70,8 +78,10 @@ const AnyRequest = ({ path, query }) =>
 
 function App() {
   const state = useValue(session.state),
-    me = useValue(session.info);
+    me = useValue(session.info),
+    problem = useValue(session.problem);
   if (state === session.OUT) return html`<${LockedOut} />`;
+  if (me && session.isRefused()) return html`<${Refused} me=${me} message=${problem.message} />`;
   if (state === session.STARTING || !me) return html`<${Starting} />`;
   return me.name ? html`<${Frame} key=${me.name} me=${me} />` : html`<${UnknownUser} me=${me} />`;
 }
@@ -85,6 +95,7 @@ const Starting = () => html`<header class="side"><${Brand} /></header><main><${L
 function Frame({ me }) {
   const { path, query, isBare } = useValue(route);
   const isLanding = isBare && session.hasRole(me, 'approver');
+  const roles = REQUIRED_ROLES.get(`${path[0]}/${path[1] ?? ''}`);
   const Page = isLanding
     ? Landing
     : path[0] === 'request'
@@ -93,10 +104,16 @@ function Frame({ me }) {
   return html`
     <${WithWaiting} me=${me}>
       <${Side} me=${me} at=${isLanding ? null : path[0]} />
-      <main><${ProblemBanner} /><${Outage} /><${ErrorBoundary} key=${path[0]}><${Page} path=${path} query=${query} /><//></main>
+      <main><${ProblemBanner} /><${Outage} /><${ErrorBoundary} key=${path[0]}>
+        ${roles && !session.hasRole(me, ...roles) ? html`<${MissingRole} roles=${roles} />` : html`<${Page} path=${path} query=${query} />`}
+      <//></main>
+      <${GrantDialog} />
       <${Notices} />
     <//>`;
 }
+
+const MissingRole = ({ roles }) => html`
+  <${PageHead} title="This page is not available" lead="It requires the role ${list(roles, 'or')}, which you do not have." />`;
 
 /** Sends an approver to the approval queue if it has entries, or if the approver may not request access. */
 function Landing() {
@@ -195,7 +212,7 @@ function ErrorBoundary({ children }) {
 /** Shows a message, and the command that it mentions with a Copy button. */
 function Advice({ message }) {
   const command = message.match(/`([^`]+)`/)?.[1];
-  return html`<p>${plain(message[0].toUpperCase() + message.slice(1))}.</p>${command && html`<${Command} text=${command} />`}`;
+  return html`<p>${prose(message[0].toUpperCase() + message.slice(1))}.</p>${command && html`<${Command} text=${command} />`}`;
 }
 
 /** Shows an authentication or connection problem. Form input is kept, and rejected calls are retried when the problem is resolved. */
@@ -224,6 +241,19 @@ function LogIn({ before }) {
       <p>Temporary access that expires automatically.</p>
       <${Failure} error=${error ?? before} />
       <div class="buttons"><${Button} kind="primary" busy=${busy} onClick=${run}>Log in<//></div>
+    <//>`;
+}
+
+/** Replaces all pages while the cluster rejects the user's calls. The pages load their data again when they return. */
+function Refused({ me, message }) {
+  const logOut = useAction(session.logOut);
+  const isLocked = / is locked/.test(message);
+  return html`
+    <${Standalone} title=${isLocked ? 'Your access is locked' : 'You cannot use Lapse at the moment'}>
+      <p role="alert">${prose(message)}.</p>
+      <p class="soft">${isLocked && 'Your grants allow no access until the lock is lifted. '}This page updates automatically.</p>
+      ${me.can_log_out && html`<div class="buttons"><${Button} busy=${logOut.busy} onClick=${logOut.run}>Log out<//></div>`}
+      <${Failure} error=${logOut.error} />
     <//>`;
 }
 

@@ -21,8 +21,8 @@ export function openButtons(grant) {
   );
 }
 
-/** Lists the applications that the user has access to or may request. `grants` are the user's grants. */
-export function Applications({ grants }) {
+/** Lists the applications that the user has access to or may request. `grants` are the user's grants, and `locks` their locks. */
+export function Applications({ grants, locks }) {
   const { response } = useQuery(
     configuredApplications().length > 0 ? 'Policies/List' : null,
     { mine: true },
@@ -30,7 +30,7 @@ export function Applications({ grants }) {
   );
   const rules = response ? rulesOf(response.policies) : [];
   const rows = configuredApplications()
-    .map(application => ({ application, state: stateOf(application, grants, rules) }))
+    .map(application => ({ application, state: stateOf(application, grants, locks, rules) }))
     .filter(row => row.state);
   const [first, more] = useFirst(rows, 'application');
   return (
@@ -41,11 +41,13 @@ export function Applications({ grants }) {
   );
 }
 
-/** Returns "ACTIVE", "PENDING" or "APPROVED" if the user has such a grant, "REQUESTABLE" if a rule allows a request, and otherwise null. */
-function stateOf({ resource, action }, grants, rules) {
+/** Returns "LOCKED", "ACTIVE", "PENDING" or "APPROVED" if the user has such a grant, "REQUESTABLE" if a rule allows a request, and otherwise null. */
+function stateOf({ resource, action }, grants, locks, rules) {
   const matching = grants.filter(
     grant => grant.subject === info.get().name && overlaps(grant.resource, resource) && grant.actions.includes(action),
   );
+  const live = matching.filter(grant => !grant.ended_ms);
+  if (live.length > 0 && live.every(grant => locks.has(grant.id))) return 'LOCKED';
   const state = ['ACTIVE', 'PENDING', 'APPROVED'].find(each => matching.some(grant => grant.state === each));
   const { rule, denied } = predictRule(rules, {
     resource: resource.replace(/\*$/, ''), // A rule may allow the resources of a subtree only one at a time.
@@ -62,5 +64,6 @@ const Application = ({ application: { name, url, resource, action }, state }) =>
     <span class="row-main"><b>${shown(name)}</b> <span class="soft">${plain(resource)}</span></span>
     ${state === 'ACTIVE' && html`<a class="button small" href=${url}>Open</a>`}
     ${(state === 'PENDING' || state === 'APPROVED') && html`<${Badge}>${STATES[state]}<//>`}
+    ${state === 'LOCKED' && html`<${Badge} tone="open">Locked<//>`}
     ${state === 'REQUESTABLE' && html`<a class="button small" href=${link('request', { resource, actions: action })}>Request</a>`}
   </li>`;

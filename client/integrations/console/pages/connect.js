@@ -5,6 +5,8 @@
 
 import { html, useEffect, useState } from './preact.js';
 import { useQuery } from './data.js';
+import { EndedNote } from './grant_dialogs.js';
+import { LockNote, useLocks } from './lock_status.js';
 import { authenticatedFetch, errorOf, info, posted } from './session.js';
 import { plain, shown } from './text.js';
 import { moment } from './time.js';
@@ -21,9 +23,16 @@ const defaultAction = grant => grant.actions.find(each => each !== 'connect') ??
 export function Connect({ grant, onClose }) {
   const { response, error } = useQuery('Enforcement/FindPoints', { grant_id: grant.id });
   const [password, setPassword] = useState(null); // {password, expires_ms}
+  const lock = useLocks([grant]).get(grant.id);
   const addresses = [...new Set(response?.points?.map(point => point.address))];
   const others = addresses.filter(address => !address.startsWith('postgresql://'));
   const isDatabase = others.length < addresses.length || password !== null;
+  if (grant.ended_ms || lock)
+    return html`
+      <${Dialog} title="How to connect" onClose=${onClose}>
+        ${grant.ended_ms ? html`<${EndedNote} grant=${grant} />` : html`<${LockNote} lock=${lock} />`}
+        <div class="buttons end"><${Button} onClick=${onClose}>Close<//></div>
+      <//>`;
   return html`
     <${Dialog} title="How to connect" onClose=${onClose} ignoresBackdrop=${password !== null}>
       <${Failure} error=${error} />

@@ -108,25 +108,31 @@ async function readList(method, message, list, most, options) {
 }
 
 /**
- * Returns {response, error} for a call. The call is repeated every `eachMs` while the tab is visible, and after the events in `after`
- * ("EVENT_LOCKED", ...). Nothing is sent if `method` is null. For a paged method, `list` names the field with the entries, and
- * `most` is the number of entries after which no further page is read.
+ * Returns {response, error} for `send({signal})`, which runs again when `key` changes, every `eachMs` while the tab is visible, and
+ * after the events in `after` ("EVENT_LOCKED", ...). It does not run if `key` is falsy.
  */
-export function useQuery(method, message = {}, { list = null, most = Infinity, eachMs = 0, after = [] } = {}) {
+export function useLoaded(key, send, { eachMs = 0, after = [] } = {}) {
   const [view, setView] = useState({});
   useEffect(() => {
     setView({});
-    if (!method) return undefined;
+    if (!key) return undefined;
     const abort = new AbortController();
-    const send = options => (list ? readList(method, message, list, most, options) : call(method, message, options));
-    const load = () =>
-      send({ signal: abort.signal }).then(
-        response => setView({ response }),
-        error => error.name === 'AbortError' || setView(before => ({ ...before, error })),
+    // The numbers of the last load that has started, and of the last one that has finished. A late response never replaces a newer one.
+    let started = 0,
+      finished = 0;
+    const load = async () => {
+      const number = ++started;
+      const update = await send({ signal: abort.signal }).then(
+        response => ({ response }),
+        error => before => ({ ...before, error }),
       );
+      if (abort.signal.aborted || number < finished) return;
+      finished = number;
+      setView(update);
+    };
     const again = debounced(load);
     const end = listen(({ event, resync }) => (resync || after.includes(event?.type)) && again());
-    const timer = eachMs && setInterval(() => document.hidden || load(), eachMs);
+    const timer = eachMs && setInterval(() => document.hidden || finished < started || load(), eachMs);
     load();
     return () => {
       abort.abort();
@@ -134,13 +140,22 @@ export function useQuery(method, message = {}, { list = null, most = Infinity, e
       again.cancel();
       clearInterval(timer);
     };
-  }, [method, JSON.stringify(message)]);
+  }, [key]);
   return view;
 }
 
-/** Returns the current state of one grant, as {grant, extendedBy, error}. */
+/**
+ * Returns {response, error} for a call, which is repeated as in useLoaded. Nothing is sent if `method` is null. For a paged method,
+ * `list` names the field with the entries, and `most` is the number of entries after which no further page is read.
+ */
+export function useQuery(method, message = {}, { list = null, most = Infinity, ...when } = {}) {
+  const send = options => (list ? readList(method, message, list, most, options) : call(method, message, options));
+  return useLoaded(method && JSON.stringify([method, message]), send, when);
+}
+
+/** Returns the current state of one grant, as {grant, extendedBy, error}. Nothing is loaded if `id` is falsy. */
 export function useGrant(id) {
-  const { response, error } = useQuery('Grants/Get', { grant_id: id });
+  const { response, error } = useQuery(id && 'Grants/Get', { grant_id: id });
   const [changed, setChanged] = useState(null);
   const [extension, setExtension] = useState(null);
   useEffect(

@@ -10,7 +10,7 @@
 // and all data must be reloaded.
 
 import { startPosition, stream } from './api.js';
-import { IN, waitForLogin, state } from './session.js';
+import { IN, isRefused, problem, refreshInfo, waitForLogin, state } from './session.js';
 import { observable } from './observable.js';
 import { updateClusterTime, pause } from './time.js';
 
@@ -66,7 +66,8 @@ async function readForever() {
       await readOnce();
     } catch (error) {
       broadcast({ connected: false });
-      if (error.code === 'unauthenticated') await waitForLogin(error);
+      if (error.code === 'permission_denied') await refreshInfo();
+      if (error.code === 'unauthenticated' || isRefused()) await waitForLogin(isRefused() ? problem.get() : error);
       else await pause(PAUSE_MS);
     }
   }
@@ -74,6 +75,7 @@ async function readForever() {
 
 export function begin() {
   channel.addEventListener('message', ({ data }) => dispatch(data));
+  problem.listen(found => found || reloadAll()); // Reads may have failed while the problem lasted.
   navigator.locks.request('lapse-events', readForever);
 }
 

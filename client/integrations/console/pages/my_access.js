@@ -1,10 +1,11 @@
 // The My access page: the user's active grants, pending requests and recently ended grants.
 
-import { html, useState } from './preact.js';
-import { change } from './api.js';
+import { html } from './preact.js';
 import { Applications, openButtons } from './applications.js';
 import { Connect } from './connect.js';
 import { useQuery, useGrants } from './data.js';
+import { Extend, Finish, TokenDeadline, finishLabel, isOwn, linkToRequestAgain, openDialog } from './grant_dialogs.js';
+import { LockNote, useLocks } from './lock_status.js';
 import { useValue } from './observable.js';
 import { awaitsLogin, isLive, progress } from './policy.js';
 import { link } from './route.js';
@@ -14,20 +15,15 @@ import { ago, duration, durationMsOf, moment, now } from './time.js';
 import {
   Badge,
   Button,
-  Choice,
   Countdown,
-  Dialog,
   Empty,
   Failure,
-  Field,
   Icon,
   Loading,
   PageHead,
   Reason,
   Resource,
   STATES,
-  notify,
-  useAction,
   useFirst,
 } from './ui.js';
 
@@ -88,6 +84,7 @@ function Overview({ grants }) {
   const ended = useEnded(grants);
   const [firstAccesses, moreAccesses] = useFirst(accesses, 'grant'),
     [firstWaiting, moreWaiting] = useFirst(waiting, 'request');
+  const locks = useLocks([...firstAccesses.map(access => access.grant), ...firstWaiting]);
   return html`
     ${
       accesses.length === 0 &&
@@ -101,15 +98,15 @@ function Overview({ grants }) {
       accesses.length > 0 &&
       html`
       <section class="first"><h2 class="visually-hidden">Current access</h2>
-        <ul class="cards">${firstAccesses.map(access => html`<${Access} key=${access.grant.id} ...${access} />`)}</ul>${moreAccesses}</section>`
+        <ul class="cards">${firstAccesses.map(access => html`<${Access} key=${access.grant.id} ...${access} locks=${locks} />`)}</ul>${moreAccesses}</section>`
     }
     ${
       waiting.length > 0 &&
       html`
       <section><h2>Waiting for approval</h2>
-        <ul class="cards">${firstWaiting.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} />`)}</ul>${moreWaiting}</section>`
+        <ul class="cards">${firstWaiting.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} locks=${locks} />`)}</ul>${moreWaiting}</section>`
     }
-    <${Applications} grants=${grants} />
+    <${Applications} grants=${grants} locks=${locks} />
     ${
       ended.length > 0 &&
       html`
@@ -119,40 +116,60 @@ function Overview({ grants }) {
 
 // --- Current access --------------------------------------------------------------------------------------------------
 
-export function Access({ grant, earlier, extension }) {
-  const [Open, setOpen] = useState(null); // The component of the open dialog, or null.
-  const hasStarted = grant.state === 'ACTIVE';
-  const mayExtend = hasStarted && !extension && !grant.break_glass && !grant.max_uses && !grant.parent;
+/** Names the subject of another user's grant, or the requester of a grant that another user has requested for this user. */
+const Whose = ({ grant }) =>
+  !isOwn(grant)
+    ? html`${' '}<${Badge} tone="accent">for ${person(grant.subject)}<//>`
+    : grant.requester !== grant.subject && html`${' '}<${Badge}>requested by ${person(grant.requester)}<//>`;
+
+/** Shows the approvers' comments on `grants`. */
+export function Comments({ grants }) {
+  const approvals = grants.flatMap(grant => grant.approvals ?? []).filter(approval => approval.comment);
+  const distinct = new Map(approvals.map(approval => [`${approval.approver} ${approval.comment}`, approval]));
+  return [...distinct].map(
+    ([key, { approver, comment }]) =>
+      html`<p key=${key} class="comment"><b>${person(approver)}:</b> ${shown(comment)}</p>`,
+  );
+}
+
+/** `locks` is the result of useLocks. */
+export function Access({ grant, earlier, extension, locks }) {
+  const hasStarted = grant.state === 'ACTIVE',
+    lock = locks.get(grant.id),
+    isUsable = hasStarted && !lock;
+  const mayExtend = isUsable && !extension && !grant.break_glass && !grant.max_uses && !grant.parent;
   return html`
     <li class="card">
       <div class="access-head">
-        <h3><${Resource} grant=${grant} /></h3>
+        <h3><${Resource} grant=${grant} /><${Whose} grant=${grant} /></h3>
         ${
-          hasStarted
-            ? html`<${Countdown} until=${grant.deadline_ms} />`
-            : html`<span class="soft">from ${moment(grant.not_before_ms)}</span>`
+          lock
+            ? html`<${Badge} tone="open">Locked<//>`
+            : hasStarted
+              ? html`<${Countdown} until=${grant.deadline_ms} />`
+              : html`<span class="soft">from ${moment(grant.not_before_ms)}</span>`
         }
       </div>
-      ${hasStarted && html`<${TimeBar} grant=${grant} />`}
+      ${isUsable && html`<${TimeBar} grant=${grant} />`}
       <${Reason} grant=${grant} />
+      <${Comments} grants=${[...earlier, grant, extension ?? {}]} />
+      <${LockNote} lock=${lock} />
       ${earlier.map(each => html`<${TokenDeadline} grant=${each} />`)}
       <div class="buttons">
-        ${hasStarted && (openButtons(grant) ?? html`<${Button} onClick=${() => setOpen(() => Connect)}>Connect<//>`)}
-        ${mayExtend && html`<${Button} onClick=${() => setOpen(() => Extend)}>Extend<//>`}
-        <${Button} kind="quiet" onClick=${() => setOpen(() => Finish)}>${hasStarted ? "I'm done" : 'Withdraw'}<//>
-        ${extension && html`<span class="soft">${duration(extension.deadline_ms - grant.deadline_ms)} extension is waiting for approval</span>`}
+        ${isUsable && isOwn(grant) && (openButtons(grant) ?? html`<${Button} onClick=${() => openDialog(Connect, grant)}>Connect<//>`)}
+        ${mayExtend && html`<${Button} onClick=${() => openDialog(Extend, grant)}>Extend<//>`}
+        <${Button} kind="quiet" onClick=${() => openDialog(Finish, grant)}>${finishLabel(grant)}<//>
       </div>
-      ${Open && html`<${Open} grant=${grant} onClose=${() => setOpen(null)} />`}
+      ${
+        extension &&
+        html`
+        <div class="buttons pending-extension">
+          <span class="soft">${duration(extension.deadline_ms - grant.deadline_ms)} extension is waiting for approval</span>
+          <${Button} kind="quiet small" onClick=${() => openDialog(Finish, extension)}>Withdraw<//>
+        </div>`
+      }
     </li>`;
 }
-
-/** Warns that a bearer token opens new sessions only under its own grant. */
-const TokenDeadline = ({ grant }) =>
-  grant.token_sha256 &&
-  html`
-  <p class="unusual"><b>Your existing password or token opens new sessions only until
-    ${' '}${moment(Math.min(grant.deadline_ms, grant.token_until_ms ?? Infinity))}.</b>
-    ${' '}Open sessions can continue under the extension. Create a new one for later connections.</p>`;
 
 /** Shows the remaining time as a bar. It is updated only when the page renders again; the countdown shows the seconds. */
 function TimeBar({ grant }) {
@@ -160,104 +177,53 @@ function TimeBar({ grant }) {
   return html`<progress max=${total} value=${Math.max(0, grant.deadline_ms - now())} aria-hidden="true" />`;
 }
 
-const MORE = [
-  [15, '15 min'],
-  [30, '30 min'],
-  [60, '1 h'],
-  [120, '2 h'],
-].map(([minutes, text]) => [minutes * 60_000, text]);
-
-function Extend({ grant, onClose }) {
-  const [duration_ms, setDuration] = useState(MORE[1][0]);
-  const [justification, setWhy] = useState('');
-  const { run, busy, error } = useAction(async () => {
-    const { grant: next } = await change('Grants/Request', { extends: grant.id, duration_ms, justification });
-    notify(next.state === 'PENDING' ? 'Extension requested' : `You have access until ${moment(next.deadline_ms)}`);
-    onClose();
-  });
-  return html`
-    <${Dialog} title="Extend access" onClose=${onClose}>
-      <p>Extend your access to ${shown(grant.resource)} beyond ${moment(grant.deadline_ms)}. An extension is approved like any other request.</p>
-      <${TokenDeadline} grant=${grant} />
-      <form onSubmit=${run}>
-        <${Choice} label="Additional time" options=${MORE} isChosen=${ms => ms === duration_ms} onValue=${setDuration} />
-        <${Field} label="Reason" placeholder="Why you need more time" as="textarea" rows="2" required value=${justification} onValue=${setWhy} />
-        <${Failure} error=${error} />
-        <div class="buttons end">
-          <${Button} onClick=${onClose}>Cancel<//><${Button} kind="primary" type="submit" busy=${busy}>Request extension<//>
-        </div>
-      </form>
-    <//>`;
-}
-
-/** A dialog that completes an active grant, or withdraws a request or a grant that has not started. */
-function Finish({ grant, onClose }) {
-  const hasStarted = grant.state === 'ACTIVE';
-  const { run, busy, error } = useAction(async () => {
-    const [method, reason] = hasStarted ? ['Grants/Complete', 'done'] : ['Grants/Cancel', 'no longer needed'];
-    await change(method, { grant_id: grant.id, reason });
-    notify(hasStarted ? 'Done. Your grant has ended' : 'Withdrawn');
-    onClose();
-  });
-  return html`
-    <${Dialog} title=${hasStarted ? 'Are you done?' : 'Withdraw this request?'} onClose=${onClose}>
-      <p>${
-        hasStarted
-          ? html`Your access to ${shown(grant.resource)} will end now, and your open sessions there will be terminated.`
-          : html`You will not get access to ${shown(grant.resource)}.`
-      }</p>
-      <${Failure} error=${error} />
-      <div class="buttons end">
-        <${Button} onClick=${onClose}>Keep it<//>
-        <${Button} kind="primary" busy=${busy} onClick=${run}>${hasStarted ? "I'm done" : 'Withdraw'}<//>
-      </div>
-    <//>`;
-}
-
 // --- Pending requests and ended grants -------------------------------------------------------------------------------
 
-export function Waiting({ grant }) {
-  const [isConfirming, setConfirming] = useState(false);
+/** `locks` is the result of useLocks. */
+export const Waiting = ({ grant, locks }) => html`
+  <li class="card">
+    <div class="access-head"><h3><${Resource} grant=${grant} /><${Whose} grant=${grant} /></h3><span class="soft">${duration(durationMsOf(grant))}${grant.not_before_ms > now() && ` from ${moment(grant.not_before_ms)}`}</span></div>
+    <${Reason} grant=${grant} />
+    <${Steps} grant=${grant} />
+    <${Comments} grants=${[grant]} />
+    <${LockNote} lock=${locks.get(grant.id)} />
+    <div class="buttons"><${Button} kind="quiet" onClick=${() => openDialog(Finish, grant)}>Withdraw<//></div>
+  </li>`;
+
+const Step = ({ icon, children }) => html`
+  <li class=${icon === 'check' ? 'done' : ''}>
+    <span class="step-mark" aria-hidden="true">${icon && html`<${Icon} name=${icon} />`}</span><span>${children}</span>
+  </li>`;
+
+/** Shows the approvals so far. They are followed by the approvals that are still required, or by the end of the request. */
+export function Steps({ grant }) {
+  const steps = grant.automatic && !grant.needs_manual_approval ? [] : progress(grant);
   return html`
-    <li class="card">
-      <div class="access-head"><h3><${Resource} grant=${grant} /></h3><span class="soft">${duration(durationMsOf(grant))}${grant.not_before_ms > now() && ` from ${moment(grant.not_before_ms)}`}</span></div>
-      <${Reason} grant=${grant} />
-      <${Steps} grant=${grant} />
-      <div class="buttons"><${Button} kind="quiet" onClick=${() => setConfirming(true)}>Withdraw<//></div>
-      ${isConfirming && html`<${Finish} grant=${grant} onClose=${() => setConfirming(false)} />`}
-    </li>`;
+    <ol class="steps">
+      ${steps.map(
+        ({ count, approvers, by }) => html`
+        ${by.length > 0 && html`<${Step} icon="check">${people(by.map(approval => approval.approver))} approved<//>`}
+        ${grant.state === 'PENDING' && by.length < count && html`<${Step}>Needs ${deciders(count - by.length, approvers)}<//>`}`,
+      )}
+      ${awaitsLogin(grant) && html`<${Step}>Starts when ${person(grant.subject)} logs in for the first time<//>`}
+      ${grant.ended_ms && !grant.approved_ms && html`<${Step} icon="dash"><${Ending} grant=${grant} /><//>`}
+    </ol>`;
 }
 
-/** Shows the approval steps, with the approvals so far and those that are still required. */
-export const Steps = ({ grant }) => html`
-  <ol class="steps">${(grant.automatic && !grant.needs_manual_approval ? [] : progress(grant)).map(step => {
-    const missing = step.count - step.by.length;
-    const approvers = people(step.by.map(approval => approval.approver));
-    return html`
-      <li class=${missing === 0 ? 'done' : ''}>
-        <span class="step-mark" aria-hidden="true">${missing === 0 && html`<${Icon} name="check" />`}</span>
-        <span>${missing === 0 ? html`${approvers} approved` : html`Needs ${deciders(missing, step.approvers)}`}</span>
-      </li>`;
-  })}${
-    awaitsLogin(grant) &&
-    html`
-      <li><span class="step-mark" aria-hidden="true"></span><span>Starts when ${person(grant.subject)} logs in for the first time</span></li>`
-  }</ol>`;
+/** "Denied by oncall: use the replica" */
+const Ending = ({ grant }) =>
+  html`${STATES[grant.state]}${grant.ended_by && html`${' '}by ${person(grant.ended_by)}`}${grant.reason && html`: ${shown(grant.reason)}`}`;
 
 function Ended({ grant }) {
-  const again = { resource: grant.resource, actions: grant.actions.join(','), justification: grant.justification };
+  // An extension that never started does not end the access, which may still be active.
+  const isExtension = grant.extends && !grant.activated_ms;
   return html`
     <li>
       <div class="row-main">
-        <${Resource} grant=${grant} />
-        ${
-          grant.reason &&
-          grant.ended_by !== info.get().name &&
-          html`
-          <p>${STATES[grant.state]}${grant.ended_by && html`${' '}by ${person(grant.ended_by)}`}: ${shown(grant.reason)}</p>`
-        }
+        ${isExtension && 'Extension of '}<${Resource} grant=${grant} /><${Whose} grant=${grant} />
+        ${(grant.ended_by || grant.reason) && grant.ended_by !== info.get().name && html`<p><${Ending} grant=${grant} /></p>`}
       </div>
       <span class="soft">${ago(grant.ended_ms)}</span><${Badge}>${STATES[grant.state]}<//>
-      <a class="button quiet small" href=${link('request', again)}>Request again</a>
+      ${!isExtension && html`<a class="button quiet small" href=${linkToRequestAgain(grant)}>Request again</a>`}
     </li>`;
 }

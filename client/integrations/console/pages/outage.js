@@ -76,7 +76,8 @@ async function checkQuorum(usualMs) {
 export async function begin() {
   let usualMs = 0; // The slowest recent response time, so that a distant or busy cluster is not reported as unavailable.
   for (; ; await pause(EACH_MS)) {
-    const isRefused = problem.get()?.code === 'unauthenticated' || info.get()?.roles?.length === 0;
+    const isRefused =
+      ['unauthenticated', 'permission_denied'].includes(problem.get()?.code) || info.get()?.roles?.length === 0;
     if (isRefused) outage.set(null);
     if (document.hidden || state.get() !== IN || !info.get() || isRefused) continue;
     const began = performance.now();

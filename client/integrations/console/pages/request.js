@@ -3,12 +3,14 @@
 import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
 import { call, change, outage } from './api.js';
 import { useGrants, useQuery } from './data.js';
+import { describeRequested } from './grant_dialogs.js';
+import { useLocks } from './lock_status.js';
 import { Access, Waiting, accessesOf } from './my_access.js';
 import { awaitsLogin, covers, predictRule, longest, rulesOf } from './policy.js';
 import { go, land, link } from './route.js';
-import { IN, findDraft, info, keepDraft, state } from './session.js';
-import { count, deciders, plain, shown } from './text.js';
-import { duration, moment, parseDuration } from './time.js';
+import { IN, findDraft, info, isRefused, keepDraft, state } from './session.js';
+import { count, deciders, plain, plainPerson, shown } from './text.js';
+import { duration, parseDuration } from './time.js';
 import { Button, Choice, Failure, Field, Loading, PageHead, notify, useAction } from './ui.js';
 
 const MINUTE = 60_000;
@@ -21,7 +23,7 @@ const LIVE = ['PENDING', 'APPROVED', 'ACTIVE'];
 
 /** Shows the form. If the link names access that the user already has or has requested, it shows that grant first. */
 export function Request({ query }) {
-  const [wantsForm, setWantsForm] = useState(() => !query.get('resource'));
+  const [wantsForm, setWantsForm] = useState(() => !query.get('resource') || query.has('subject'));
   const subject = info.get().name;
   const { grants, isComplete, error } = useGrants(
     query.get('resource') ? { subject, states: LIVE } : null,
@@ -44,7 +46,8 @@ export function Request({ query }) {
 }
 
 function Existing({ grants, onAnother }) {
-  const accesses = accessesOf(grants);
+  const accesses = accessesOf(grants),
+    locks = useLocks(grants);
   const pending = grants.filter(
     grant => grant.state === 'PENDING' && !accesses.some(access => access.extension === grant),
   );
@@ -59,8 +62,8 @@ function Existing({ grants, onAnother }) {
     <${PageHead} title=${title} lead=${lead} />
     <section class="first"><h2 class="visually-hidden">Your requests</h2>
       <ul class="cards">
-        ${accesses.map(access => html`<${Access} key=${access.grant.id} ...${access} />`)}
-        ${pending.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} />`)}
+        ${accesses.map(access => html`<${Access} key=${access.grant.id} ...${access} locks=${locks} />`)}
+        ${pending.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} locks=${locks} />`)}
       </ul>
       <div class="buttons"><${Button} onClick=${onAnother}>Create another request<//></div>
     </section>`;
@@ -85,7 +88,7 @@ const begin = query =>
   findDraft() ?? {
     resource: query.get('resource') ?? '',
     actions: splitActions(query.get('actions') ?? ''),
-    subject: '',
+    subject: query.get('subject') ?? '',
     durationMs: 30 * MINUTE,
     justification: query.get('justification') ?? '',
     ticket: '',
@@ -148,10 +151,8 @@ async function submit(request, binds) {
   });
   notify(
     awaitsLogin(grant)
-      ? 'Approved. Access starts when the user logs in for the first time'
-      : grant.state === 'PENDING'
-        ? 'Request sent. You will have access as soon as it is approved'
-        : `You have access until ${moment(grant.deadline_ms)}`,
+      ? `Approved. Access starts when ${plainPerson(grant.subject)} logs in for the first time`
+      : describeRequested(grant),
   );
   go('');
 }
@@ -159,7 +160,7 @@ async function submit(request, binds) {
 function Form({ rules, query }) {
   const [request, setRequest] = useState(() => begin(query));
   useLayoutEffect(() => keepDraft(request), [request]);
-  useLayoutEffect(() => () => state.get() === IN && keepDraft(null), []); // Discard the draft when the user leaves the form, but not after a logout.
+  useLayoutEffect(() => () => state.get() === IN && !isRefused() && keepDraft(null), []); // Discard the draft when the user leaves the form, but not after a logout or a lock.
   const set = name => value => setRequest(before => ({ ...before, [name]: value }));
   const forecast = predictRule(rules, request);
   // The resources and actions that enforcement points serve. The page size is fixed.
@@ -211,6 +212,7 @@ function What({ rules, offers, request, set }) {
     .filter(suggestion => suggestion !== '*')
     .sort();
   const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
+  const [hadSubject] = useState(Boolean(request.subject)); // The field must not disappear when the user clears it.
   const about = predictRule(rules, { ...request, actions: [] }).rule;
   const hint =
     request.resource && !about
@@ -224,7 +226,7 @@ function What({ rules, offers, request, set }) {
       value=${request.resource} onValue=${set('resource')} />
     <datalist id="suggestions">${suggestions.map(suggestion => html`<option value=${suggestion.replace(/\*$/, '')} />`)}</datalist>
     <${Actions} known=${served.length > 0 ? served : about && !about.actions ? [] : allowing.flatMap(rule => rule.actions ?? [])} chosen=${request.actions} onValue=${set('actions')} />
-    ${about?.subjects && html`<${Field} label="Subject" placeholder="yourself" value=${request.subject} onValue=${set('subject')} />`}
+    ${(about?.subjects || request.subject || hadSubject) && html`<${Field} label="Subject" placeholder="yourself" value=${request.subject} onValue=${set('subject')} />`}
     ${
       rules.some(rule => rule.break_glass) &&
       html`

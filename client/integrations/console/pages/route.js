@@ -2,10 +2,19 @@
 
 import { observable } from './observable.js';
 
+/** Decodes a segment of the path. A segment with an invalid escape is returned unchanged. */
+function decode(segment) {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return segment;
+  }
+}
+
 function read() {
   const [path, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
   return {
-    path: path.split('/').map(decodeURIComponent),
+    path: path.split('/').map(decode),
     query: new URLSearchParams(query),
     isBare: location.hash === '',
   };

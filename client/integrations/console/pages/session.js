@@ -96,6 +96,9 @@ function takeFromAddress() {
   return code !== null ? { login: code } : query;
 }
 
+// A login link that is opened in an existing tab changes only the fragment, which does not load the page again.
+addEventListener('hashchange', () => location.hash.startsWith('#login=') && location.reload());
+
 /** Returns the fetch() options that post a message as JSON. */
 export const posted = message => ({
   method: 'POST',
@@ -223,6 +226,9 @@ export function waitForLogin(refusal) {
   })();
   return waiting;
 }
+
+/** Returns whether the cluster rejects every call of the user, because the user is locked or has no role. */
+export const isRefused = () => problem.get()?.code === 'permission_denied';
 
 /** Returns whether the user has one of the roles, directly or through a group of the login. */
 export const hasRole = (me, ...roles) => roles.some(role => me?.roles?.includes(role));

@@ -63,6 +63,9 @@ export function person(name) {
   return shown(String(name ?? '').replace(/^user:/, ''));
 }
 
+/** Like person, but returns a plain string. */
+export const plainPerson = name => plain(name).replace(/^user:/, '');
+
 export const people = names => names.map((name, i) => [i > 0 && ', ', person(name)]);
 
 /** "1 session", "2 sessions". */

@@ -64,16 +64,26 @@ export function duration(ms) {
 export const durationMsOf = grant =>
   grant.duration_ms ?? grant.deadline_ms - Math.max(grant.not_before_ms ?? 0, grant.requested_ms);
 
-/** Parses "90m", "1h 30m" or "2 hours" to milliseconds. Returns 0 for an invalid duration. */
+const UNITS = new Map(
+  [
+    [1, 'ms'],
+    [SECOND, 's sec secs second seconds'],
+    [MINUTE, 'm min mins minute minutes'],
+    [HOUR, 'h hr hrs hour hours'],
+    [DAY, 'd day days'],
+    [7 * DAY, 'w week weeks'],
+  ].flatMap(([ms, names]) => names.split(' ').map(name => [name, ms])),
+);
+
+/** Parses "90m", "1h 30m" or "2 hours" to milliseconds. Returns 0 for an invalid duration or an unknown unit. */
 export function parseDuration(text) {
-  const units = { s: SECOND, m: MINUTE, h: HOUR, d: DAY };
-  const part = /(\d+(?:\.\d+)?)\s*([smhd])[a-z]*\s*/gy;
+  const part = /(\d+(?:\.\d+)?)\s*([a-z]+)\s*/gy;
   let ms = 0,
     end = 0;
   const whole = text.trim().toLowerCase();
   for (let match; end < whole.length && (match = part.exec(whole)); end = part.lastIndex)
-    ms += Number(match[1]) * units[match[2]];
-  return end === whole.length ? Math.round(ms) : 0;
+    ms += Number(match[1]) * UNITS.get(match[2]);
+  return (end === whole.length && Math.round(ms)) || 0;
 }
 
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' });

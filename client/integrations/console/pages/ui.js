@@ -2,7 +2,7 @@
 // confirmed results.
 
 import { html, useEffect, useLayoutEffect, useMemo, useRef, useState } from './preact.js';
-import { observable } from './observable.js';
+import { observable, useValue } from './observable.js';
 import { link } from './route.js';
 import { count, plain, prose, shown } from './text.js';
 import { countdown, useNow } from './time.js';
@@ -168,9 +168,17 @@ export function Dialog({ title, onClose, ignoresBackdrop = false, children }) {
     dialog.current.showModal();
     return () => dialog.current?.close();
   }, []);
-  const onClick = event => event.target === dialog.current && !ignoresBackdrop && onClose();
+  // A selection that is dragged across the border also causes a click on the backdrop, so the press and the release must both be there.
+  const isOnBackdrop = useRef(false);
+  const onPointerDown = event => {
+    isOnBackdrop.current = event.target === dialog.current;
+  };
+  const onPointerUp = event => {
+    isOnBackdrop.current &&= event.target === dialog.current;
+  };
+  const onClick = event => event.target === dialog.current && isOnBackdrop.current && !ignoresBackdrop && onClose();
   return html`
-    <dialog ref=${dialog} aria-label=${title} onClose=${onClose} onClick=${onClick}>
+    <dialog ref=${dialog} aria-label=${title} onClose=${onClose} onPointerDown=${onPointerDown} onPointerUp=${onPointerUp} onClick=${onClick}>
       <div class="dialog-body"><h2>${title}</h2>${children}</div>
     </dialog>`;
 }
@@ -186,10 +194,24 @@ export function notify(text) {
   setTimeout(() => currentNotice.get() === notice && currentNotice.set(null), 5000);
 }
 
+const warnings = observable([]);
+
+/** Shows a warning until the user dismisses it, for a failed action whose controls may have disappeared. */
+export const warn = text => warnings.set([...new Set([...warnings.get(), text])]);
+
 export function Notices() {
   const [notice, setNotice] = useState(null);
   useEffect(() => currentNotice.listen(setNotice), []);
-  return html`<div class="notices" role="status">${notice && html`<p><${Icon} name="check" />${notice.text}</p>`}</div>`;
+  useLayoutEffect(() => () => warnings.set([]), []); // The next user of the tab must not see them.
+  const dismiss = text => warnings.set(warnings.get().filter(each => each !== text));
+  return html`
+    <div class="notices" role="status">
+      ${useValue(warnings).map(
+        text => html`
+        <div key=${text} class="failure"><span>${prose(text)}</span><${Button} kind="small" onClick=${() => dismiss(text)}>Dismiss<//></div>`,
+      )}
+      ${notice && html`<p><${Icon} name="check" />${notice.text}</p>`}
+    </div>`;
 }
 
 // --- Stable lists ----------------------------------------------------------------------------------------------------

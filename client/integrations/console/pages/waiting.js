@@ -4,13 +4,14 @@
 import { createContext, html, useContext, useMemo, useState } from './preact.js';
 import { change } from './api.js';
 import { useQuery, useGrant, useGrants } from './data.js';
-import { Steps } from './my_access.js';
+import { LockNote, useLocks } from './lock_status.js';
+import { Comments, Steps } from './my_access.js';
 import { useValue } from './observable.js';
 import { awaitsLogin, isLive, waitsFor } from './policy.js';
 import { useReviews } from './reviews.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
-import { count, person, plain, shown } from './text.js';
+import { count, person, plain, plainPerson, shown } from './text.js';
 import { ago, duration, durationMsOf, moment, now } from './time.js';
 import {
   Badge,
@@ -25,6 +26,7 @@ import {
   STATES,
   notify,
   useAction,
+  warn,
 } from './ui.js';
 import { unusualOf } from './unusual.js';
 
@@ -80,8 +82,12 @@ export function OneRequest({ id }) {
   const unusual = isForMe
     ? unusualOf(grant, me, waiting.filter(each => each.requester === grant.requester).length)
     : [];
-  const state =
-    grant && html`<${Badge} tone=${grant.state === 'ACTIVE' ? 'accent' : 'plain'}>${STATES[grant.state]}<//>`;
+  const isOpen = grant && !grant.ended_ms,
+    locks = useLocks(isOpen ? [grant] : []),
+    lock = isOpen ? locks.get(grant.id) : undefined;
+  const state = lock
+    ? html`<${Badge} tone="open">${STATES[grant.state]}, but locked<//>`
+    : grant && html`<${Badge} tone=${grant.state === 'ACTIVE' ? 'accent' : 'plain'}>${STATES[grant.state]}<//>`;
   return html`
     <${PageHead} title=${grant && grant.state !== 'PENDING' ? 'Grant' : 'Request'} lead=${state} />
     <${Failure} error=${error} />
@@ -92,6 +98,7 @@ export function OneRequest({ id }) {
       html`
       <div class="card">
         <${RequestDetails} grant=${grant} description=${description} unusual=${unusual} />
+        <${LockNote} lock=${lock} />
         ${
           isForMe
             ? html`<${Decision} grant=${grant} />`
@@ -148,7 +155,9 @@ export function Coverage({ grant }) {
  * Shows the requester, actions, resource and reason of a request, and the `description` of its rule. `unusual` is the result of unusualOf.
  * `isOver` is true if the request no longer waits for this user.
  */
-export function RequestDetails({ grant, description, unusual, isOver = false }) {
+export function RequestDetails({ grant: listed, description, unusual, isOver = false }) {
+  // The queue keeps the last pending state of a request that has left it.
+  const grant = useGrant(isOver && listed.id).grant ?? listed;
   const isPending = grant.state === 'PENDING';
   const facts = [
     ['Starts', grant.not_before_ms > now() && !grant.ended_ms && moment(grant.not_before_ms)],
@@ -210,32 +219,40 @@ export function RequestDetails({ grant, description, unusual, isOver = false }) 
       <ul class="unusual" aria-label="Why this request is unusual">${unusual.map(([word, sentence]) => html`<li><b>${word}.</b> ${sentence}</li>`)}</ul>`
     }
     <${Facts} of=${facts} />
-    ${(!grant.automatic || awaitsLogin(grant)) && html`<${Steps} grant=${grant} />`}`;
+    ${(!grant.automatic || awaitsLogin(grant)) && html`<${Steps} grant=${grant} />`}
+    <${Comments} grants=${[grant]} />`;
 }
 
 // --- Deciding --------------------------------------------------------------------------------------------------------
 
-/** Shows a notice instead of an error if the request is no longer pending, for example because another approver decided first. */
-function reportAlreadyDecided(error) {
+/** Shows a lasting warning if the request cannot be decided, for example because another approver decided first. */
+function reportNotApplied(grant, error) {
   if (error.code !== 'failed_precondition') throw error;
-  notify(`Your decision was not applied: ${plain(error.message)}`);
+  warn(
+    `Your decision on ${plainPerson(grant.requester)}'s request for ${grant.resource} was not applied: ${error.message}`,
+  );
+}
+
+/** Describes the result of an approval, and names the subject. */
+function describeApproved(grant) {
+  const subject = plainPerson(grant.subject);
+  if (awaitsLogin(grant)) return `Approved. Access starts when ${subject} logs in for the first time`;
+  if (grant.state === 'PENDING') return `Approved. More approvals are required before ${subject} has access`;
+  if (grant.extends) return `Approved. The access of ${subject} continues until ${moment(grant.deadline_ms)}`;
+  return `Approved. Access starts ${grant.state === 'APPROVED' ? `at ${moment(grant.not_before_ms)}` : 'now'} for ${subject}`;
 }
 
 /** The Approve and Deny buttons. Enter in the comment field decides nothing, because the comment may explain a denial. */
 export function Decision({ grant, isOver = false }) {
   const [comment, setComment] = useState('');
   const decide = async (method, outcomeOf) => {
-    const response = await change(method, { grant_id: grant.id, comment }).catch(reportAlreadyDecided);
+    const response = await change(method, { grant_id: grant.id, comment }).catch(error =>
+      reportNotApplied(grant, error),
+    );
     if (response) notify(outcomeOf(response.grant));
   };
-  const approved = after =>
-    awaitsLogin(after)
-      ? 'Approved. Access starts when the user logs in for the first time'
-      : after.state === 'PENDING'
-        ? 'Approved. More approvals are required'
-        : `Approved. Access starts ${after.state === 'APPROVED' ? `at ${moment(after.not_before_ms)}` : 'now'}`;
-  const approve = useAction(() => decide('Grants/Approve', approved));
-  const deny = useAction(() => decide('Grants/Deny', () => 'Denied'));
+  const approve = useAction(() => decide('Grants/Approve', describeApproved));
+  const deny = useAction(() => decide('Grants/Deny', () => `Denied the request of ${plainPerson(grant.requester)}`));
   return html`
     <${History} name=${grant.subject} besides=${grant.id} />
     <div class="decision">
