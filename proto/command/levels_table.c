@@ -36,6 +36,7 @@ const struct level_field level_fields[] = {
     {&layout_disk_recorded_member, DISK_RECORDED_MEMBER_ID, LEVEL_SEVENTH},
     {&layout_disk_recorded_member, DISK_RECORDED_MEMBER_ADDRESS, LEVEL_SEVENTH},
     {&layout_disk_recorded_member, DISK_RECORDED_MEMBER_IS_VOTER, LEVEL_SEVENTH},
+    {&layout_disk_approve_command, DISK_APPROVE_COMMAND_DURATION_MS, LEVEL_SEVENTH},
     {&layout_login, FIELD_LOGIN_ORIGIN, LEVEL_SEVENTH},
     {&layout_grant_use, FIELD_GRANT_USE_COUNTING, LEVEL_SEVENTH},
     {NULL, 0, 0},

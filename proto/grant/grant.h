@@ -74,6 +74,7 @@ struct grant_approval {
     int64_t time_ms; /* Cluster time. */
     struct slice comment;
     uint64_t revision;
+    int64_t duration_ms; /* The duration to which the approver shortened the request, or 0. */
 };
 
 /* One step of an approval. It requires `count` different approvers, each of whom matches one of the patterns. The next
@@ -169,6 +170,9 @@ struct grant {
     struct slice token_login_key;
     int64_t token_until_ms;
     int64_t duration_ms; /* The requested duration; 0 if a deadline was requested. */
+    /* The shortest duration in `approvals`, and the requested duration that it replaces, even if that was specified as
+     * a deadline. Both are 0 unless an approver has shortened the request. */
+    int64_t approved_duration_ms, requested_duration_ms;
     int64_t not_before_ms;
     int64_t deadline_ms; /* Set at activation at the latest, and never changed afterwards. */
     int64_t pending_until_ms;

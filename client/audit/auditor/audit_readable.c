@@ -8,6 +8,7 @@
 static const struct addition {
     const char *type, *name;
 } additions[] = {
+    {"lapse.v1.Approval", "duration_ms"},
     {"lapse.v1.Barrier", "assumed"},
     {"lapse.v1.Event", "membership"},
     {"lapse.v1.Event", "verification"},
@@ -22,6 +23,8 @@ static const struct addition {
     {"lapse.v1.Exposure", "lists_presenters"},
     {"lapse.v1.Exposure", "presenters"},
     {"lapse.v1.ExposureKind", "EXPOSURE_OBSERVED"},
+    {"lapse.v1.Grant", "approved_duration_ms"},
+    {"lapse.v1.Grant", "requested_duration_ms"},
     {"lapse.v1.GrantUse", "counting"},
     {"lapse.v1.Issuer", "authorization_parameters"},
     {"lapse.v1.Login", "origin"},
