@@ -103,6 +103,23 @@ static lapse_result parse_events(const struct setting *setting, const char *valu
                : fail_with_hint("specify at least one event type, or omit the setting", error);
 }
 
+static lapse_result parse_resources(const struct setting *setting, const char *value, void *config,
+                                    struct lapse_error *error)
+{
+    struct hook_options *hook = config;
+    char patterns[LIMIT_CONFIG_LINE], *rest = NULL;
+    (void)setting;
+    (void)snprintf(patterns, sizeof patterns, "%s", value);
+    for (char *pattern = strtok_r(patterns, ", ", &rest); pattern != NULL; pattern = strtok_r(NULL, ", ", &rest)) {
+        lapse_result result = resource_validate(slice_str(pattern), true, error);
+        if (!lapse_is_ok(result))
+            return result;
+        cstr_append(hook->resources, sizeof hook->resources, "%s%s", hook->resources[0] == '\0' ? "" : " ", pattern);
+    }
+    return hook->resources[0] != '\0' ? lapse_ok()
+                                      : fail_with_hint("specify at least one resource, or omit the setting", error);
+}
+
 /* --- Secret files ------------------------------------------------------------------------------------------------- */
 
 /* Replaces a secret that starts with SECRET_PREFIX with its key. Like the libraries of Standard Webhooks, it accepts
@@ -164,6 +181,7 @@ static const struct setting settings[] = {
     {NULL, "url", parse_url, MEMBER(url)},
     {NULL, "kind", setting_word, MEMBER(kind), .words = kinds},
     {NULL, "events", parse_events, MEMBER(types)},
+    {NULL, "resources", parse_resources, MEMBER(resources)},
     {NULL, "secret-file", read_secret, MEMBER(secret)},
     {NULL, "authorization-file", setting_secret_file, MEMBER(authorization)},
     {NULL, "ca-file", setting_ca_file, MEMBER(ca_file)},

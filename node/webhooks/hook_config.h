@@ -6,6 +6,7 @@
  *   kind = json                    # or caep: Security Event Tokens (RFC 8417), pushed according to RFC 8935;
  *                                  # or slack, teams: messages for people
  *   events = REQUESTED,REVOKED     # default for json: all except RECEIPTS, USED, USE_RECORDED, SESSION_STARTED/ENDED
+ *   resources = db/orders,k8s/prod # paths or subtrees; default: all except the benchmark's (hook_selection.h)
  *   secret-file = /etc/lapse/chat.secret    # json: signs each delivery (HMAC-SHA256), 24 to 512 bytes,
  *                                           # or whsec_ and the base64 of the key
  *   authorization-file = FILE      # the value of an Authorization header
@@ -33,6 +34,7 @@ struct hook_options {
     char url[HOOK_URL_SIZE];
     enum hook_kind kind;
     struct event_types types;
+    char resources[LIMIT_CONFIG_LINE]; /* Patterns, separated by spaces. Empty selects all resources. */
     uint8_t secret[512];
     size_t secret_len; /* 0 if deliveries are not signed. */
     char authorization[1024];

@@ -221,6 +221,8 @@ static void add_access(struct hook_note *note, const json_t *grant)
 static int64_t length_of(const struct hook_event *event, const json_t *grant)
 {
     int64_t deadline_ms = hook_number(grant, "deadline_ms"), begins_ms = hook_number(grant, "not_before_ms");
+    if (hook_number(grant, "approved_duration_ms") > 0)
+        return hook_number(grant, "approved_duration_ms");
     if (hook_number(grant, "duration_ms") > 0 || deadline_ms == 0)
         return hook_number(grant, "duration_ms");
     return deadline_ms - (begins_ms > event->time_ms ? begins_ms : event->time_ms);
@@ -276,6 +278,21 @@ static void add_sentence(struct hook_note *note, const struct hook_event *event,
     add_access(note, grant);
     if (approved || event->type == STORE_EVENT_REQUESTED)
         add_duration(note, " for ", length_of(event, grant));
+    if (approved)
+        add_duration(note, " instead of ", hook_number(grant, "requested_duration_ms"));
+}
+
+/* Names the extended grant, and the duration from the start of the access to the extension's deadline. */
+static void add_extension(struct hook_note *note, const json_t *grant)
+{
+    int64_t total_ms = hook_number(grant, "deadline_ms") - hook_number(grant, "access_started_ms");
+    if (*hook_text(grant, "extends") == '\0')
+        return;
+    /* An approver's duration changes the deadline only with the last approval. */
+    if (hook_number(grant, "approved_ms") == 0)
+        total_ms -= hook_number(grant, "requested_duration_ms") - hook_number(grant, "approved_duration_ms");
+    add_name(note, "Extends", hook_text(grant, "extends"));
+    add_duration(note, ", to a total of ", total_ms);
 }
 
 static const char *last_comment(const json_t *grant)
@@ -303,6 +320,7 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
     if (is_one_of_many(event) || ((event->type == STORE_EVENT_REQUESTED || in_task) && is_automatic(grant)))
         return false;
     add_sentence(note, event, grant);
+    add_extension(note, grant);
     add_fact(note, "Why",
              *hook_text(grant, "reason") != '\0' ? hook_text(grant, "reason") : hook_text(grant, "justification"));
     bool has_actor = *hook_text(event->value, "actor") != '\0';

@@ -13,6 +13,7 @@
 #include "node/webhooks/hook_body.h"
 #include "node/webhooks/hook_chat.h"
 #include "node/webhooks/hook_deliver.h"
+#include "node/webhooks/hook_selection.h"
 #include "proto/lapse/v1/audit.pb.h"
 #include "proto/model.h"
 
@@ -310,6 +311,12 @@ static void start_delivery(struct hook *hook)
 
 static const char unreadable[] = "cannot format the audit record: it is damaged or was written by another version";
 
+/* Returns whether the webhook still has to receive the record. */
+static bool is_wanted(const struct hook *hook, const struct hook_record *record)
+{
+    return record->revision > hook->taken && hook_selects(hook->options, context_store(hook->context), record->event);
+}
+
 /* Starts the delivery of a record. Returns false if the record is skipped. */
 static bool deliver_record(struct hook *hook, const struct hook_record *record)
 {
@@ -337,7 +344,7 @@ static bool deliver_next(struct hook *hook)
     struct hook_record record;
     size_t before = hook->at;
     while (next_record(hook, &record)) {
-        if (record.revision > hook->taken && deliver_record(hook, &record)) {
+        if (is_wanted(hook, &record) && deliver_record(hook, &record)) {
             hook->at = before;
             return true;
         }
@@ -362,7 +369,7 @@ static bool deliver_digest(struct hook *hook)
 {
     struct hook_record record;
     while (next_record(hook, &record))
-        if (record.revision > hook->taken)
+        if (is_wanted(hook, &record))
             add_to_digest(hook, &record);
     if (hook->digest.n == 0)
         return false;

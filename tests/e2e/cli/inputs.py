@@ -270,7 +270,7 @@ CONFIGURATION_FILES = [
     configuration(
         "webhooks.conf",
         "node/webhooks/hook_config.c",
-        "[chat]\nurl = http://127.0.0.1:1/\nevents = REVOKED, LOCKED\ngive-up-after = 1h30m\n",
+        "[chat]\nurl = http://127.0.0.1:1/\nevents = REVOKED, LOCKED\nresources = db/*, ssh/a\ngive-up-after = 1h30m\n",
         lambda site, path: site.check_node(webhooks_file=path),
     ),
     configuration(

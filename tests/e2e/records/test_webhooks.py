@@ -368,6 +368,29 @@ class Webhooks(unittest.TestCase):
             "nobody is left", self.received_text("slack"), "a bulk revocation that revoked no grant must not be sent"
         )
 
+    def test_each_webhook_receives_its_own_resources_and_none_the_benchmark(self):
+        cluster = self.cluster(
+            "[dba]\nkind = slack\nurl = {url}/dba\nresources = db/prod/*, ssh/db1\n"
+            "[web]\nurl = {url}/web\nresources = web/*\n"
+            "[all]\nurl = {url}/all\n"
+        )
+        names = ("lapse-bench/run/1", "lapse-bench-quiet", "db/prod/orders", "web/shop")
+        grants = [cluster.request_active(resource=name) for name in names]
+        extension = cluster.grants("dev1", "Request", extends=grants[2].id, duration_ms=1_200_000, justification="more")
+        cluster.grants("oncall", "Approve", grant_id=extension.grant.id, duration_ms=300_000)
+        for grant in (grants[0], grants[3]):
+            self.end(cluster, grant)
+        cluster.output("operator", "lock", "subject", "user:leaver", "--reason", "the last event", "--yes")
+
+        def received(path):
+            return b"".join(body for _, body in self.receiver.at(path)).decode()
+
+        for path, expected in (("/dba", grants[2:3]), ("/web", grants[3:]), ("/all", grants[2:])):
+            eventually("an event without a resource is delivered", lambda path=path: "the last event" in received(path))
+            self.assertEqual([grant for grant in grants if grant.id in received(path)], expected)
+        self.assertIn(f"for 20m\\nExtends: `{grants[2].id}`, to a total of 30m", received("/dba"))
+        self.assertIn(f"for 5m instead of 20m\\nExtends: `{grants[2].id}`, to a total of 15m", received("/dba"))
+
     def test_next_leader_delivers_pending_chat_messages(self):
         self.receiver.answer = lambda path, attempt: 503 if self.refuses else 200
         self.refuses = True

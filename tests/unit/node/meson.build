@@ -37,6 +37,7 @@ unit_programs += {
     'shared/test_ring.c',
     'webhooks/test_hook_chat.c',
     'webhooks/test_hook_deliver.c',
+    'webhooks/test_hook_selection.c',
     'webhooks/test_hooks.c',
   ) + store_fixture,
     [node_dep, jansson_dep, break_leases_dep, declare_dependency(link_args: '-Wl,--wrap=sqlite3_progress_handler')]],

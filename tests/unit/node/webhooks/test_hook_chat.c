@@ -72,6 +72,33 @@ static const char *of_grant(const char *type, const char *actor, const char *mor
 
 #define PENDING ",\"state\":\"PENDING\",\"duration_ms\":3600000"
 
+#define EXTENDED "01JD8Z5M3N0V6Q2R4T8W9X1Y70"
+/* The access began two hours before the end of the extended grant. */
+#define EXTENSION ",\"extends\":\"" EXTENDED "\",\"access_started_ms\":1767220000000,\"duration_ms\":3600000"
+#define SHORTENED ",\"approved_duration_ms\":1800000,\"requested_duration_ms\":3600000"
+
+static void expect_within(const char *event, const char *expected)
+{
+    hook_digest_clear(&digest);
+    add_event(&slack, event);
+    json_t *value = render_message(&slack);
+    expect_not_null(strstr(hook_text(value, "text"), expected), "%s", hook_text(value, "text"));
+    json_decref(value);
+}
+
+Test(hook_chat, an_extension_names_the_extended_grant_and_the_total_duration)
+{
+    expect_within(of_grant("REQUESTED", "user:dev1", EXTENSION ",\"state\":\"PENDING\",\"deadline_ms\":1767230800000"),
+                  " for 1h\nExtends: `" EXTENDED "`, to a total of 3h\n");
+    expect_within(
+        of_grant("APPROVED", "user:oncall", EXTENSION SHORTENED ",\"state\":\"PENDING\",\"deadline_ms\":1767230800000"),
+        " for 30m instead of 1h\nExtends: `" EXTENDED "`, to a total of 2h30m\n");
+    expect_within(of_grant("APPROVED", "user:oncall",
+                           EXTENSION SHORTENED
+                           ",\"state\":\"APPROVED\",\"approved_ms\":1767225600000,\"deadline_ms\":1767229000000"),
+                  " for 30m instead of 1h\nExtends: `" EXTENDED "`, to a total of 2h30m\n");
+}
+
 Test(hook_chat, a_request_message_has_the_subject_resource_duration_reason_approvers_and_link)
 {
     add_event(&slack, of_grant("REQUESTED", "user:dev1",

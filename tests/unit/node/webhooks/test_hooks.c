@@ -378,6 +378,8 @@ Test(hooks, wrong_settings_are_refused_with_their_line)
         {"[a]\nsecret-file = secret\n", "url is missing"},
         {"[a]\nurl = https://x\nkind = soap\n", "json, caep, slack or teams"},
         {"[a]\nurl = https://x\nevents = REVOKED,NOTHING\n", "unknown event type NOTHING"},
+        {"[a]\nurl = https://x\nresources = db/*, db/*/orders\n", "hooks.conf:3: a: resources"},
+        {"[a]\nurl = https://x\nresources = ,\n", "at least one resource"},
         {"[a]\nurl = https://x\ntimeout = 10\n", "timeout"},
         {"[a]\nurl = https://x\ntimeout = 2m\n", "timeout"},
         {"[a]\nurl = https://x\ngive-up-after = 0s\n", "give-up-after"},
