@@ -45,8 +45,9 @@ struct audit_call {
     bool from_now; /* Tail: start after the current revision. */
     int64_t checked_us;
     struct admission_entry *entry;
-    struct memory_charge reservation; /* The maximum size of the job's response. */
-    lapse_v1_AuditFilter filter;      /* Owns the strings of the job's filter. */
+    struct memory_charge reservation;    /* The maximum size of the job's response. */
+    lapse_v1_AuditFilter filter;         /* Owns the strings of the job's filter. */
+    char requester[LIMIT_PRINCIPAL + 1]; /* Owns the job's viewer if the caller is a reviewer. */
 };
 
 static bool is_stream(const struct audit_call *call)
@@ -193,7 +194,8 @@ static void on_job_mail(struct mail *mail)
 
 /* Returns whether the caller may run the job. Auditors and operators read everything. Approvers also read probe
  * results, which concern the access that they approve. Any other caller with a role reads only the records of its own
- * grants. A signed head needs no special role, because it reveals nothing about any principal. */
+ * grants. A caller who may close a break-glass review reads that grant's evidence as its requester, while the review is
+ * open. A signed head needs no special role, because it reveals nothing about any principal. */
 static bool may_read(struct audit_call *call)
 {
     const struct core_call *core_request = call->core_request;
@@ -204,8 +206,14 @@ static bool may_read(struct audit_call *call)
     if ((core_request->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0 ||
         ((core_request->roles & ROLE_APPROVER) != 0 && is_about_probes))
         return true;
-    if (!call->opened)
-        call->job.viewer = slice_str(core_request->principal);
+    const struct slice requester = buf_slice(&core_request->response);
+    if (!call->opened) {
+        call->job.is_for_reviewer =
+            requester.len > 0 && slice_to_cstr(requester, call->requester, sizeof call->requester);
+        call->job.viewer = slice_str(job->is_for_reviewer ? call->requester : core_request->principal);
+    }
+    if (job->is_for_reviewer)
+        return requester.len > 0;
     return call->job.op != AUDIT_TAIL && call->job.viewer.len > 0;
 }
 
@@ -339,8 +347,10 @@ static lapse_result parse_evidence(struct audit_call *call, struct slice bytes, 
     lapse_result result = proto_decode(lapse_v1_EvidenceRequest_fields, bytes, &message, error);
     if (lapse_is_ok(result))
         result = parse_grant_id(message.grant_id, &grant, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
         memcpy(call->job.filter.grant, &grant, sizeof call->job.filter.grant);
+        call->core_request->state.get = grant;
+    }
     call->job.page = STREAM_RECORDS;
     call->job.deadline_us = clock_boot_us() + edge_timeout_of(call->grpc) * 1000;
     return result;

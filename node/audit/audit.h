@@ -203,6 +203,8 @@ struct audit_job {
     /* QUERY, EVIDENCE: the caller's principal, if the caller may read only the records of its own grants. Empty means
      * no restriction. */
     struct slice viewer;
+    /* EVIDENCE: the caller reviews the grant, and `viewer` is its requester. The job omits that user's other grants. */
+    bool is_for_reviewer;
     uint64_t up_to;             /* The job waits until the database has reached this revision. */
     bool allows_unwritten;      /* HEAD: do not wait for `up_to` if the writer has failed or stalled. */
     int64_t deadline_us;        /* Boot time after which the job fails with UNAVAILABLE. */

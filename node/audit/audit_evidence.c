@@ -20,6 +20,7 @@
 #include "node/audit/db/audit_summary.h"
 #include "node/audit/limits.h"
 #include "proto/grant/grant.h"
+#include "proto/model.h"
 #include "store/store.h"
 
 /* Maximum time from a grant's request to its last record. It is the sum of four periods: the approval, a delayed start,
@@ -576,7 +577,7 @@ static lapse_result find_all(struct finding *finding)
         result = note_links(finding, audit_extension_link(finding->job->filter.grant), finding->first);
     if (lapse_is_ok(result))
         result = note_ends(finding, finding->job->filter.grant);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result) && !finding->job->is_for_reviewer)
         result = note_task(finding);
     if (lapse_is_ok(result) && finding->job->viewer.len > 0)
         result = put_lost_points(finding);
@@ -643,6 +644,18 @@ static lapse_result find_in_next_segment(struct finding *finding)
     return result;
 }
 
+/* Returns whether the caller may see an event. A reviewer sees no grant except the one under review. */
+static bool may_see(const struct audit_job *job, struct slice event)
+{
+    struct grant_id id;
+    const enum audit_owner owner = job->viewer.len == 0 ? AUDIT_NO_OWNER : audit_owner_of(event, job->viewer);
+    if (owner != AUDIT_OWN || !job->is_for_reviewer)
+        return owner != AUDIT_OTHERS;
+    return lapse_is_ok(
+               grant_id_parse(wire_find(wire_find(event, FIELD_EVENT_GRANT).bytes, FIELD_GRANT_ID).bytes, &id)) &&
+           memcmp(&id, job->filter.grant, sizeof id) == 0;
+}
+
 /* Appends the record of one revision, if the viewer may see it. */
 static lapse_result put_one(struct audit_db *db, const struct audit_gaps *tracker, struct audit_job *job,
                             uint64_t revision)
@@ -651,7 +664,7 @@ static lapse_result put_one(struct audit_db *db, const struct audit_gaps *tracke
     lapse_result result = audit_require_records(tracker, revision, revision, job);
     if (lapse_is_ok(result))
         result = audit_read_record(db, tracker, revision, &record, &job->error);
-    if (!lapse_is_ok(result) || (job->viewer.len > 0 && audit_owner_of(record.event, job->viewer) == AUDIT_OTHERS))
+    if (!lapse_is_ok(result) || !may_see(job, record.event))
         return result;
     return audit_put_record(&record, &job->response);
 }

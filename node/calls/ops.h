@@ -48,8 +48,10 @@ enum core_op {
     CORE_BARRIER,        /* `barrier` -> GetBarrierResponse */
     CORE_AWAITED_POINTS, /* -> the instances that open barriers wait for, as a sorted array of `struct random_id` */
 
-    CORE_CALLER,     /* -> the caller's permissions */
-    CORE_AUDIT_OPEN, /* -> the caller's permissions, and the revision up to which it reads the audit */
+    CORE_CALLER, /* -> the caller's permissions */
+    /* `get`, which may be zero -> the caller's permissions, and the revision up to which it reads the audit. If the
+     * caller may review the grant `get`, the response is the name of that grant's requester. */
+    CORE_AUDIT_OPEN,
     CORE_WATCH_OPEN, /* `subscription` -> the caller's permissions, and the current revision */
     CORE_GUARD_OPEN, /* Like CORE_WATCH_OPEN, for an enforcement point -> the cluster's history in a Registered */
     CORE_SECOND_STREAM_OPEN, /* `subscription` -> the scope, ID and locations of an activated instance */

@@ -10,6 +10,17 @@
  * hexadecimal. */
 #define PAGE_TOKEN_SIZE 33
 
+void handle_audit_open(struct core_call *call)
+{
+    struct slice requester = {0};
+    if ((call->roles & ROLE_APPROVER) != 0 && !grant_id_is_zero(call->state.get))
+        requester = store_reviewed_requester(core_call_store(call), call->state.get, slice_str(call->principal),
+                                             core_call_login(call), call->time_ms);
+    buf_clear(&call->response);
+    core_call_finish(call,
+                     requester.len == 0 ? lapse_ok() : buf_append(&call->response, requester.data, requester.len));
+}
+
 void handle_get(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];

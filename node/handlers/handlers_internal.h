@@ -42,7 +42,7 @@ core_step handle_exposures, handle_barrier;
 core_step handle_transfer, handle_prefer, handle_add_node, handle_remove_node;
 core_step handle_explain;
 core_step handle_denials;
-core_step handle_get, handle_list, handle_check, handle_preview;
+core_step handle_get, handle_list, handle_check, handle_preview, handle_audit_open;
 core_step handle_issuers, handle_login, handle_log_in, handle_log_in_refused, handle_try_issuer;
 core_step handle_find, handle_find_leavers;
 core_step handle_objects;

@@ -92,7 +92,7 @@ const struct core_op_spec core_ops[CORE_OPS] = {
 
     /* This lookup runs for each connection. If it is refused, the refusal of the client's next call is recorded. */
     [CORE_CALLER] = {core_call_respond, .ignores_refusal = true},
-    [CORE_AUDIT_OPEN] = {core_call_respond, .quorum = true, .stale = true},
+    [CORE_AUDIT_OPEN] = {handle_audit_open, .quorum = true, .stale = true},
     [CORE_WATCH_OPEN] = {handle_watch_open, .quorum = true, .may_begin = subscription_may_continue},
     [CORE_GUARD_OPEN] = {handle_guard_open, .quorum = true},
     [CORE_SECOND_STREAM_OPEN] = {handle_second_stream_open, .quorum = true},

@@ -12,6 +12,7 @@
 #include "store/lookup/account_lookup.h"
 #include "store/lookup/groups.h"
 #include "store/lookup/review_index.h"
+#include "store/lookup/role_grants.h"
 
 bool reviews_have_capacity(const struct store *store)
 {
@@ -127,20 +128,41 @@ static bool is_involved(const struct store *store, const struct review *review, 
     return concerned;
 }
 
-static lapse_result check_reviewer(struct apply *apply, const struct review *review)
+static lapse_result check_reviewer(const struct store *store, const struct command *command,
+                                   const struct review *review, struct lapse_error *error)
 {
-    struct slice caller = apply->command->principal;
+    struct slice caller = command->principal;
     struct login login;
-    struct principal reviewer = groups_of_caller(apply->store, caller, apply->command->login, &login);
-    if (is_involved(apply->store, review, caller))
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+    struct principal reviewer = groups_of_caller(store, caller, command->login, &login);
+    if (is_involved(store, review, caller))
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           "the requester, subject or approver of a grant cannot review it; ask another approver%s%.*s",
                           review->reviewers.len > 0 ? ", one of " : "", TRUNCATED(review->reviewers));
     if (!principal_is_in_any(review->reviewers, &reviewer))
-        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           "only these reviewers may close the review: %.*s; ask one of them",
                           TRUNCATED(review->reviewers));
     return lapse_ok();
+}
+
+struct slice store_reviewed_requester(const struct store *store, struct grant_id grant, struct slice caller,
+                                      struct slice login, int64_t now_ms)
+{
+    const struct command command = {
+        .type = COMMAND_CLOSE_REVIEW, .principal = caller, .login = login, .close_review.grant = grant};
+    char id[GRANT_ID_TEXT_SIZE];
+    struct review review;
+    grant_id_format(grant, id);
+    const struct object *object = object_find(&store->objects, OBJECT_REVIEW, slice_str(id));
+    if (object == NULL)
+        return (struct slice){0};
+    reviews_read(object, &review);
+    int64_t until_ms;
+    const bool is_approver = (store_standing_roles(store, caller, login, now_ms) & ROLE_APPROVER) != 0 ||
+                             ((store_roles_at(store, caller, login, now_ms, &until_ms) & ROLE_APPROVER) != 0 &&
+                              lapse_is_ok(role_grants_permit(store, &command, 0, NULL)));
+    return is_approver && lapse_is_ok(check_reviewer(store, &command, &review, NULL)) ? review.requester
+                                                                                      : (struct slice){0};
 }
 
 lapse_result reviews_apply(struct apply *apply)
@@ -155,7 +177,7 @@ lapse_result reviews_apply(struct apply *apply)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no review of grant %s is open; check the list of open reviews", id);
     reviews_read(object, &review);
-    lapse_result result = check_reviewer(apply, &review);
+    lapse_result result = check_reviewer(store, command, &review, apply_error(apply));
     if (!apply_acts(apply, result))
         return result;
     review.verdict = command->close_review.verdict;

@@ -5,9 +5,10 @@ closed."""
 import json
 import unittest
 
+import grpc
 import pytest
 
-from tests.support.harness import Cluster, eventually, principal
+from tests.support.harness import Cluster, eventually, message, principal, refused
 
 pytestmark = [
     pytest.mark.users(
@@ -39,6 +40,7 @@ rules:
     requesters: ["*"]
     subjects: ["*"]
     resources: ["*"]
+    delegation: {depth: 1}
 """
 
 
@@ -104,6 +106,54 @@ class BreakGlass(unittest.TestCase):
         self.close("lead1", grant)
         self.assertNotIn(grant, self.reviews())
         self.assertIn("no review of grant", self.close("lead1", grant, code=3))
+
+    def test_a_reviewer_reads_the_evidence_of_the_grant_under_review_and_nothing_else(self):
+        def evidence(user, grant):
+            document = json.loads(self.cluster.lapse(user, "evidence", grant, "--format", "json", code=None).stdout)
+            checks = {check["what"]: check["status"] for check in document["checks"]}
+            return {name: document[name] for name in ("grant", "timeline", "sessions", "uses")} | {"checks": checks}
+
+        def assert_unreadable(user, grant):
+            self.assertIn("no record of this grant", self.lapse(user, "evidence", grant, code=3))
+
+        approved = self.request("dev1")
+        self.lapse("lead1", "approve", approved)
+        grant, own = self.break_glass(), self.break_glass("lead1")
+        self.lapse("operator", "revoke", grant, "--reason", "the orders are back")
+        seen = evidence("lead1", grant)
+        self.assertEqual(seen, evidence("dev1", grant))
+        self.assertIn("EVENT_REVOKED", [entry["type"] for entry in seen["timeline"]])
+        self.assertEqual(evidence("lead1", own)["grant"]["id"], own)
+
+        assert_unreadable("lead1", approved)
+        assert_unreadable("oncall", grant)  # The rule does not name this approver.
+        assert_unreadable("dev3", grant)
+        for selection in ({}, {"grant_id": grant}, {"subject": principal("dev1")}):
+            page = self.cluster.call("lead1", "Audit", "Query", filter=selection)
+            self.assertNotIn(principal("dev1").encode(), page.SerializeToString())
+        with refused(self, grpc.StatusCode.PERMISSION_DENIED):
+            next(self.cluster.stub("lead1", "Audit").Tail(message("Audit", "Tail")(filter={"grant_id": grant})))
+
+        self.lapse("operator", "cluster", "roles", "set", principal("lead2"), "requester")
+        assert_unreadable("lead2", grant)  # The rule names this user, who is no longer an approver.
+        self.close("lead1", grant)
+        assert_unreadable("lead1", grant)
+        self.lapse("operator", "cluster", "roles", "set", principal("lead2"), "approver")
+        self.close("lead2", own)
+
+    def test_a_reviewer_does_not_receive_the_parent_that_ended_the_grant(self):
+        def streamed(user):
+            responses = self.cluster.stub(user, "Audit").Evidence(message("Audit", "Evidence")(grant_id=grant))
+            return b"".join(response.SerializeToString() for response in responses)
+
+        parent = self.request("dev1", resource="db/prod/*", why="a private matter")
+        self.lapse("oncall", "approve", parent)
+        grant = self.break_glass("dev1", "--parent", parent)
+        self.lapse("operator", "revoke", parent, "--reason", "done")
+        self.assertIn(b"a private matter", streamed("dev1"))
+        self.assertNotIn(b"a private matter", streamed("lead1"))
+        self.assertIn(b"parent ended", streamed("lead1"))
+        self.close("lead1", grant)
 
     def test_grant_requires_a_rule_a_reason_a_short_duration_and_an_immediate_start(self):
         self.assertIn("justification", self.break_glass(why="help", code=10))

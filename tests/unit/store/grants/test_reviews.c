@@ -395,3 +395,28 @@ Test(store_reviews, malformed_review_bytes_are_rejected)
     buf_free(&bytes);
     store_free(store);
 }
+
+static bool is_reviewer(const struct store *store, uint64_t number, const char *who)
+{
+    const struct slice requester =
+        store_reviewed_requester(store, fixture_id(number), slice_str(who), (struct slice){0}, store_time_ms(store));
+    expect(requester.len == 0 || slice_equal(requester, slice_str("user:req1")));
+    return requester.len > 0;
+}
+
+Test(store_reviews, only_a_user_who_may_close_an_open_review_is_its_reviewer)
+{
+    struct store *store = glass_store(false);
+    fixture_must(store, break_glass_request(1), T0);
+    expect(!is_reviewer(store, 1, "user:b1"), "the review opens with the access");
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:b2"), T0);
+    fixture_must(store, fixture_request(2), T0);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 2, "user:a1"), T0);
+    expect(is_reviewer(store, 1, "user:b1"));
+    expect(!is_reviewer(store, 1, "user:b2"), "the grant's approver");
+    expect(!is_reviewer(store, 1, "user:a1"), "an approver whom the rule does not name");
+    expect(!is_reviewer(store, 2, "user:b1"), "another grant of the requester");
+    fixture_must(store, close_review_command(1, "user:b1"), T0);
+    expect(!is_reviewer(store, 1, "user:b1"), "the review is closed");
+    store_free(store);
+}
