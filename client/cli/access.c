@@ -230,6 +230,11 @@ static int report_progress(struct cli_access *access, const struct lapse_grant *
         fputc('\n', stderr);
         return grant->state == LAPSE_STATE_DENIED ? CLI_DENIED : CLI_CONFLICT;
     }
+    if (access->active && grant->approved_duration_ms > 0) {
+        char duration[96];
+        output_shortened(grant, duration, sizeof duration);
+        output_escaped(stderr, "lapse: the request was approved for %s\n", duration);
+    }
     if (!access->active && due) {
         print_waiting(access, grant, waiting->since_us);
         waiting->reported_us = clock_boot_us();

@@ -127,9 +127,12 @@ static void print_approvals(FILE *out, const struct lapse_grant *grant, int64_t 
 {
     for (size_t i = 0; i < grant->n_approvals; i++) {
         const struct lapse_approval *approval = &grant->approvals[i];
-        char text[2048];
-        snprintf(text, sizeof text, "%s, %s%s%s", approval->approver, output_time(approval->time_ms, now_ms).text,
-                 *approval->comment == '\0' ? "" : ": ", approval->comment);
+        char text[2048], duration[32] = "";
+        if (approval->duration_ms > 0)
+            duration_format(approval->duration_ms, duration, sizeof duration);
+        snprintf(text, sizeof text, "%s, %s%s%s%s%s", approval->approver, output_time(approval->time_ms, now_ms).text,
+                 *duration == '\0' ? "" : ", for ", duration, *approval->comment == '\0' ? "" : ": ",
+                 approval->comment);
         output_line(out, "approved by", text);
     }
 }
@@ -168,6 +171,14 @@ size_t output_approvals_needed(const struct lapse_grant *grant)
     for (size_t i = 0; i < grant->n_steps; i++)
         needed += grant->steps[i].count;
     return needed;
+}
+
+void output_shortened(const struct lapse_grant *grant, char *out, size_t size)
+{
+    char approved[32], requested[32];
+    duration_format(grant->approved_duration_ms, approved, sizeof approved);
+    duration_format(grant->requested_duration_ms, requested, sizeof requested);
+    snprintf(out, size, "%s (shortened from %s)", approved, requested);
 }
 
 bool output_awaits_login(const struct lapse_grant *grant)
@@ -226,7 +237,10 @@ static void print_parameters(FILE *out, const struct lapse_grant *grant)
         snprintf(text, sizeof text, "%" PRIu32 " of %" PRIu32, grant->uses, grant->max_uses);
         output_line(out, "uses", text);
     }
-    if (grant->duration_ms > 0 && grant->deadline_ms == 0) {
+    if (grant->approved_duration_ms > 0) {
+        output_shortened(grant, text, sizeof text);
+        output_line(out, "duration", text);
+    } else if (grant->duration_ms > 0 && grant->deadline_ms == 0) {
         duration_format(grant->duration_ms, text, sizeof text);
         output_line(out, "duration", text);
     }

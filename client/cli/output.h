@@ -37,6 +37,8 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms);
 void output_grant_view(FILE *out, const struct lapse_grant_view *view);
 /* Returns whether the grant has all approvals and waits for the first login of its subject. */
 bool output_awaits_login(const struct lapse_grant *grant);
+/* Formats both durations of a grant that an approver has shortened, as in "30m (shortened from 2h)". */
+void output_shortened(const struct lapse_grant *grant, char *out, size_t size);
 /* Returns the total number of approvals that the grant requires. */
 size_t output_approvals_needed(const struct lapse_grant *grant);
 /* Returns the reason code that explains a denied check to the user. Unless the verdict is LOCKED, it is NO_GRANT if the

@@ -5,9 +5,12 @@
  *
  * A grant's steps are those that its rule had at the time of the request. An approval counts for the first incomplete
  * step, and each person counts once. permissions.c checks that the caller has the role and is not approving their own
- * request. */
+ * request.
+ *
+ * An approval may shorten the request. The shortest duration of all approvals determines the deadline. */
 #include "store/operations/apply_approve.h"
 
+#include "base/duration.h"
 #include "proto/command/levels.h"
 #include "store/grants/transition.h"
 #include "store/lookup/account_lookup.h"
@@ -153,16 +156,50 @@ static lapse_result check_extended(struct apply *apply, uint32_t slot)
                       "to request a new grant");
 }
 
-static void add_approval(struct apply *apply, uint32_t slot, bool last)
+/* Applies the approver's duration to `grant`, which is a copy. Sets `*duration_ms` to that duration, or to 0 if the
+ * approver allows the requested one. */
+static lapse_result shorten_request(struct apply *apply, struct grant *grant, int64_t *duration_ms)
+{
+    const int64_t wanted_ms = (int64_t)apply->command->approve.duration_ms;
+    const int64_t requested_ms = wanted_ms == 0 ? 0 : decision_requested_duration(apply->store, grant);
+    if (wanted_ms > requested_ms) {
+        char wanted[32], requested[32];
+        duration_format(wanted_ms, wanted, sizeof wanted);
+        duration_format(requested_ms, requested, sizeof requested);
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
+                          "cannot approve the request for %s: it is for %s, and an approver can only shorten it; "
+                          "specify a shorter duration, or omit it",
+                          wanted, requested);
+    }
+    *duration_ms = wanted_ms < requested_ms ? wanted_ms : 0;
+    if (*duration_ms == 0)
+        return lapse_ok();
+    grant->requested_duration_ms = requested_ms;
+    if (grant->approved_duration_ms == 0 || wanted_ms < grant->approved_duration_ms)
+        grant->approved_duration_ms = wanted_ms;
+    return lapse_ok();
+}
+
+static void add_approval(struct apply *apply, uint32_t slot, int64_t duration_ms, bool last)
 {
     struct store *store = apply->store;
     const struct grant_approval approval = {.approver = apply->command->principal,
                                             .time_ms = apply->now_ms,
                                             .comment = apply->command->approve.comment,
-                                            .revision = store->revision + 1};
+                                            .revision = store->revision + 1,
+                                            .duration_ms = duration_ms};
     uint32_t i = store_record(store, slot)->n_approvals;
     approvals_add(store, slot, &approval, last);
     index_add_approval(store, slot, i);
+}
+
+lapse_result approve_validate(const struct command *command, struct lapse_error *error)
+{
+    if (command->approve.duration_ms <= LIMIT_DURATION_MS_MAX)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "duration must be between 1 and %lld ms, or 0 for the requested one",
+                      (long long)LIMIT_DURATION_MS_MAX);
 }
 
 lapse_result apply_approve(struct apply *apply)
@@ -171,6 +208,7 @@ lapse_result apply_approve(struct apply *apply)
     const struct transition *transition = NULL;
     struct grant grant;
     struct decision decision;
+    int64_t duration_ms = 0;
     lapse_result result = apply_find(apply, &slot, &transition);
     if (!lapse_is_ok(result))
         return result;
@@ -193,13 +231,17 @@ lapse_result apply_approve(struct apply *apply)
     if (lapse_is_ok(result))
         result = decision_check_review(apply, &grant, grant.requester);
     if (lapse_is_ok(result))
+        result = shorten_request(apply, &grant, &duration_ms);
+    if (lapse_is_ok(result))
         result = decision_compute(apply, &grant, parent_index_parent(apply->store, slot), &decision);
     if (!apply_acts(apply, result))
         return result;
     bool last = grant.n_approvals + 1 == grant_approvals_needed(&grant) &&
                 !waiting_is_for(apply->store, grant.requester, &grant);
     (void)transition_edit(apply, slot);
-    add_approval(apply, slot, last);
+    add_approval(apply, slot, duration_ms, last);
+    if (duration_ms != 0)
+        approvals_set_requested_duration(apply->store, slot, grant.requested_duration_ms);
     if (last) {
         decision_carry_out(apply, slot, &decision);
         return lapse_ok();

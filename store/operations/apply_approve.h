@@ -6,5 +6,7 @@
 
 /* Records the caller's approval. After the last required approval, the grant is approved. */
 lapse_result apply_approve(struct apply *apply) LAPSE_MUST_USE;
+/* Validates the approver's duration. */
+lapse_result approve_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -60,6 +60,21 @@ lapse_result decision_check_approvers(struct apply *apply, const struct grant *t
     return lapse_ok();
 }
 
+/* Returns the deadline of the grant that `terms` extends, or 0 if it extends none. */
+static int64_t find_extended_deadline(const struct store *store, const struct grant *terms)
+{
+    const uint32_t slot = grant_id_is_zero(terms->extends) ? 0 : slot_find(store, terms->extends);
+    return slot == 0 ? 0 : (int64_t)u48_get(store_record(store, slot)->deadline_ms);
+}
+
+int64_t decision_requested_duration(const struct store *store, const struct grant *grant)
+{
+    if (grant->duration_ms > 0)
+        return grant->duration_ms;
+    return grant->deadline_ms -
+           max_i64(max_i64(grant->not_before_ms, grant->requested_ms), find_extended_deadline(store, grant));
+}
+
 lapse_result decision_compute(struct apply *apply, const struct grant *terms, uint32_t parent,
                               struct decision *decision)
 {
@@ -68,6 +83,10 @@ lapse_result decision_compute(struct apply *apply, const struct grant *terms, ui
     int64_t deadline_ms = grant_deadline_is_fixed(terms)
                               ? terms->deadline_ms
                               : cluster_time_after(apply->store, start_ms, terms->duration_ms);
+    /* An approver's duration counts from the start. That of an extension is added to the access that still remains. */
+    if (terms->approved_duration_ms > 0)
+        deadline_ms = min_i64(deadline_ms, max_i64(cluster_time_after(store, start_ms, terms->approved_duration_ms),
+                                                   find_extended_deadline(store, terms) + terms->approved_duration_ms));
     *decision = (struct decision){start_ms, deadline_ms};
     lapse_result result = tasks_limit_deadline(apply, terms, start_ms, &decision->deadline_ms);
     if (!lapse_is_ok(result) || parent == 0)

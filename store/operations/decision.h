@@ -24,5 +24,8 @@ lapse_result decision_check_review(struct apply *apply, const struct grant *term
                                    struct slice requester) LAPSE_MUST_USE;
 /* Returns FAILED_PRECONDITION if the grant's subject, resource, requester or one of its approvers is locked. */
 lapse_result decision_check_locks(struct apply *apply, uint32_t slot, const struct grant *grant) LAPSE_MUST_USE;
+/* Returns the duration of a pending request in milliseconds, also if it has specified a deadline. For an extension, it
+ * is the additional time. */
+int64_t decision_requested_duration(const struct store *store, const struct grant *grant);
 
 #endif

@@ -68,6 +68,19 @@ static const char *check_approvals(struct grant *grant)
     return is_valid ? NULL : "a grant has inconsistent approvals";
 }
 
+/* A grant has a requested duration if and only if an approval has a duration, which is always the shorter one. */
+static const char *check_durations(const struct grant *grant)
+{
+    bool is_shortened = false, is_valid = grant->requested_duration_ms <= LIMIT_TIME_MS_MAX;
+    for (uint32_t i = 0; i < grant->n_approvals; i++) {
+        const int64_t duration_ms = grant->approvals[i].duration_ms;
+        is_shortened = is_shortened || duration_ms != 0;
+        is_valid = is_valid && (duration_ms == 0 || (duration_ms > 0 && duration_ms < grant->requested_duration_ms));
+    }
+    return is_valid && is_shortened == (grant->requested_duration_ms != 0) ? NULL
+                                                                           : "a grant has inconsistent durations";
+}
+
 /* Checks that the grant has passed through the states that precede its current state, in order. */
 static const char *check_steps(const struct grant *grant)
 {
@@ -111,6 +124,8 @@ const char *snapshot_grant_decode(struct slice bytes, struct grant *grant)
         reason = check_rule(grant);
     if (reason == NULL)
         reason = check_approvals(grant);
+    if (reason == NULL)
+        reason = check_durations(grant);
     return reason != NULL ? reason : check_steps(grant);
 }
 
@@ -147,6 +162,8 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
     for (uint32_t i = 0; i < grant->n_approvals; i++)
         approvals_add(store, slot, &grant->approvals[i], only);
     digest_add(&store->digest, digest_grant_numbers(store_record(store, slot)));
+    if (grant->requested_duration_ms != 0)
+        approvals_set_requested_duration(store, slot, grant->requested_duration_ms);
     if (grant->token_sha256.len > 0)
         extra_approvals_set_token(store, slot, grant->token_sha256, grant->token_login_key, grant->token_until_ms);
 }

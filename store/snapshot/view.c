@@ -221,6 +221,7 @@ static void read_approvals(const struct grant_record *record, const struct extra
                                                       .comment = string_at(chunks, approval.comment),
                                                       .revision = u48_get(approval.revision)};
     }
+    approvals_read_durations(extra, grant);
     if (grant->n_approvals == 1 && grant->approvals[0].revision == u48_get(record->approved_revision))
         grant->approvals[0].revision = 0;
 }

@@ -93,6 +93,10 @@ static struct store_digest digest_extra_approvals(const struct store *store, con
         digest_put(&message, extra->token_login_key, sizeof extra->token_login_key);
         digest_put(&message, &extra->token_until_ms, sizeof extra->token_until_ms);
     }
+    if (u48_get(extra->requested_duration_ms) != 0) {
+        digest_put(&message, extra->durations_ms, sizeof extra->durations_ms);
+        digest_put(&message, &extra->requested_duration_ms, sizeof extra->requested_duration_ms);
+    }
     return digest_of_message(DIGEST_EXTRA_APPROVALS, &message);
 }
 
@@ -145,9 +149,11 @@ static void add_first(struct store *store, uint32_t slot, const struct grant_app
     record->approval_ms = u48_of((uint64_t)approval->time_ms);
     record->n_approvals = 1;
     digest_add(&store->digest, digest_grant_approval(record, store->strings.chunks));
-    if (last)
-        return; /* A sole approval needs no extra entry, because its revision is the record's approved_revision. */
+    /* A sole approval without a duration needs no entry, because its revision is the record's approved_revision. */
+    if (last && approval->duration_ms == 0)
+        return;
     struct extra_approvals *extra = begin_edit(store, slot);
+    extra->durations_ms[0] = u48_of((uint64_t)approval->duration_ms);
     extra->first_revision = u48_of(approval->revision);
     end_edit(store, extra);
 }
@@ -165,8 +171,29 @@ void approvals_add(struct store *store, uint32_t slot, const struct grant_approv
                                            .comment = strings_intern(&store->strings, approval->comment),
                                            .time_ms = u48_of((uint64_t)approval->time_ms),
                                            .revision = u48_of(approval->revision)};
+    extra->durations_ms[n] = u48_of((uint64_t)approval->duration_ms);
     record_edit(&store->records, slot)->n_approvals++;
     end_edit(store, extra);
+}
+
+void approvals_set_requested_duration(struct store *store, uint32_t slot, int64_t duration_ms)
+{
+    CHECK(duration_ms > 0 && links_at(store, slot)->has_extra_approvals);
+    struct extra_approvals *extra = begin_edit(store, slot);
+    extra->requested_duration_ms = u48_of((uint64_t)duration_ms);
+    end_edit(store, extra);
+}
+
+void approvals_read_durations(const struct extra_approvals *extra, struct grant *grant)
+{
+    grant->approved_duration_ms = 0;
+    grant->requested_duration_ms = extra == NULL ? 0 : (int64_t)u48_get(extra->requested_duration_ms);
+    for (uint32_t i = 0; i < grant->n_approvals && grant->requested_duration_ms != 0; i++) {
+        const int64_t duration_ms = (int64_t)u48_get(extra->durations_ms[i]);
+        grant->approvals[i].duration_ms = duration_ms;
+        if (duration_ms != 0 && (grant->approved_duration_ms == 0 || duration_ms < grant->approved_duration_ms))
+            grant->approved_duration_ms = duration_ms;
+    }
 }
 
 struct approval approval_of(const struct grant_record *record, const struct extra_approvals *extra, uint32_t i)

@@ -2,12 +2,12 @@
  * grant that one approver decided and that has no token uses no memory here. Internal to store/.
  *
  *   record (every grant):   first approver, comment, time
- *   entry  (few grants):    revision of the first approval | approvals 2 to 8 | token
+ *   entry  (few grants):    revision of the first approval | approvals 2 to 8 | approvers' durations | token
  *
  * A grant has an entry if and only if it has a token, more than one approval, or a first approval that was not
- * sufficient. All nodes therefore have the same entries. Entries are replicated state: they are in the digest (one part
- * DIGEST_EXTRA_APPROVALS each), in views and in snapshots. A hash table finds them by slot, and
- * links_at(slot)->has_extra_approvals indicates whether a grant has an entry. */
+ * sufficient or shortened the request. All nodes therefore have the same entries. Entries are replicated state: they
+ * are in the digest (one part DIGEST_EXTRA_APPROVALS each), in views and in snapshots. A hash table finds them by slot,
+ * and links_at(slot)->has_extra_approvals indicates whether a grant has an entry. */
 #ifndef LAPSE_STORE_STATE_EXTRA_APPROVALS_H
 #define LAPSE_STORE_STATE_EXTRA_APPROVALS_H
 
@@ -38,7 +38,9 @@ struct extra_approvals {
     struct approval more[LIMIT_APPROVALS - 1];
     uint8_t token[TOKEN_HASH_BYTES];
     uint8_t token_login_key[LOGIN_KEY_BYTES];
-    struct u48 token_until_ms; /* 0 if no login obtained the token. `token_login_key` is then unused. */
+    struct u48 token_until_ms;                /* 0 if no login obtained the token. `token_login_key` is then unused. */
+    struct u48 durations_ms[LIMIT_APPROVALS]; /* The duration of each approval, including the first, or 0. */
+    struct u48 requested_duration_ms;         /* 0 unless an approval has a duration. */
     struct list_node nodes[LIMIT_APPROVALS - 1]; /* Links in the approvers' lists; derived, and written in place. */
 };
 
@@ -62,6 +64,11 @@ void extra_approvals_drop(struct store *store, uint32_t slot);
  * Call transition_edit() first, which subtracts the record's numeric fields from the store's digest. The caller sets
  * approved_revision and adds the approval to the index. */
 void approvals_add(struct store *store, uint32_t slot, const struct grant_approval *approval, bool last);
+/* Stores the requested duration of a grant. Call it after adding an approval that has a duration. */
+void approvals_set_requested_duration(struct store *store, uint32_t slot, int64_t duration_ms);
+/* Sets the durations of the grant's approvals, approved_duration_ms and requested_duration_ms. `extra` is the grant's
+ * entry, or NULL. */
+void approvals_read_durations(const struct extra_approvals *extra, struct grant *grant);
 /* Returns approval `i` of a record in a store or in a view. `extra` is the record's entry, or NULL. */
 struct approval approval_of(const struct grant_record *record, const struct extra_approvals *extra, uint32_t i);
 struct approval approval_at(const struct store *store, uint32_t slot, uint32_t i);

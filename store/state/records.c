@@ -26,6 +26,7 @@ static void read_approvals(const struct grant_record *record, const struct extra
                                                       .comment = string_at(chunks, approval.comment),
                                                       .revision = u48_get(approval.revision)};
     }
+    approvals_read_durations(extra, grant);
     grant->approved_revision = u48_get(record->approved_revision);
     grant->approved_ms = grant->approved_revision == 0 ? 0 : last_ms;
 }

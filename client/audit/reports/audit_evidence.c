@@ -204,7 +204,7 @@ static void add_approval_entry(struct grant_evidence *evidence, const struct lap
     const json_t *approvals = audit_member(event, "grant.approvals");
     size_t n = json_array_size(approvals);
     const char *comment = "";
-    char title[512];
+    char title[512], approved[AUDIT_CLOCK_SIZE], requested[AUDIT_CLOCK_SIZE];
     if (json_is_true(audit_member(event, "grant.automatic"))) {
         snprintf(title, sizeof title, "Approved by rule %s of policy %s, without an approver",
                  audit_text(event, "grant.rule"), audit_text(event, "grant.policy"));
@@ -215,6 +215,10 @@ static void add_approval_entry(struct grant_evidence *evidence, const struct lap
     } else {
         const json_t *last = json_array_get(approvals, n == 0 ? 0 : n - 1);
         snprintf(title, sizeof title, "Approved by %s (approval %zu)", audit_text(last, "approver"), n);
+        if (audit_number(last, "duration_ms") > 0)
+            cstr_append(title, sizeof title, ", for %s instead of %s",
+                        audit_duration(audit_number(last, "duration_ms"), approved),
+                        audit_duration(audit_number(event, "grant.requested_duration_ms"), requested));
         comment = audit_text(last, "comment");
     }
     add_entry(evidence, record, event, "decision", title, comment);
@@ -636,9 +640,9 @@ static void handle_lock(struct grant_evidence *evidence, const struct lapse_audi
     char title[600];
     if (evidence->grant == NULL || evidence->end != NULL || lock == NULL || !lock_denies(evidence, lock))
         return;
-    snprintf(title, sizeof title, "%s: %s", audit_equals(event, "type", "EVENT_UNLOCKED") ? "Unlocked" : "Locked",
-             audit_text(lock, "name"));
-    add_repeatable_entry(evidence, record, event, "lock", title, audit_text(lock, "reason"));
+    const bool is_lifted = audit_equals(event, "type", "EVENT_UNLOCKED");
+    snprintf(title, sizeof title, "%s: %s", is_lifted ? "Unlocked" : "Locked", audit_text(lock, "name"));
+    add_repeatable_entry(evidence, record, event, "lock", title, audit_text(lock, is_lifted ? "lifted" : "reason"));
     json_array_append_new(evidence->locks, json_deep_copy(lock));
 }
 

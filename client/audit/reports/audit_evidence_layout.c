@@ -27,6 +27,16 @@ static char *format_responsible(const json_t *grant, const char *path)
     return mem_strdup(audit_text(grant, path));
 }
 
+/* Formats a grant's duration, with the requested one if an approver has shortened it. */
+static char *format_duration(const json_t *grant, const char *path)
+{
+    char approved[AUDIT_CLOCK_SIZE], requested[AUDIT_CLOCK_SIZE];
+    if (audit_number(grant, "approved_duration_ms") == 0)
+        return field_duration(grant, path);
+    return field_printf("%s (shortened from %s)", audit_duration(audit_number(grant, "approved_duration_ms"), approved),
+                        audit_duration(audit_number(grant, "requested_duration_ms"), requested));
+}
+
 /* --- A grant ------------------------------------------------------------------------------------------------------ */
 
 static void add_request(struct layout *layout, const json_t *grant)
@@ -34,7 +44,7 @@ static void add_request(struct layout *layout, const json_t *grant)
     static const struct layout_field facts[] = {{"Subject", "subject"},
                                                 {"Resource", "resource"},
                                                 {"Actions", "actions", field_list},
-                                                {"Duration", "duration_ms", field_duration},
+                                                {"Duration", "duration_ms", format_duration},
                                                 {"Reason", "justification"},
                                                 {"Ticket", "ticket"},
                                                 {"Task", "task"},

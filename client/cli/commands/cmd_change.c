@@ -185,9 +185,14 @@ static int cmd_extend(struct cli *cli)
 /* Runs `lapse approve` and `lapse deny`. */
 static int cmd_decide(struct cli *cli)
 {
-    const struct lapse_decision_args args = {cli_text(cli, "request-id"), cli->operands[0], cli_text(cli, "reason")};
+    struct lapse_decision_args args = {cli_text(cli, "request-id"), cli->operands[0], cli_text(cli, "reason")};
     struct lapse_mutation done;
     struct lapse_error error;
+    if (cli->command == &command_approve && cli_given(cli, "duration")) {
+        args.duration_ms = cli_number(cli, "duration");
+        if (args.duration_ms == 0)
+            return cli_usage_error(cli, "--duration must be longer than 0; to allow no access, use `lapse deny`");
+    }
     lapse_result result = cli->command == &command_approve
                               ? lapse_approve(cli->client, &args, cli->timeout_ms, &done, &error)
                               : lapse_deny(cli->client, &args, cli->timeout_ms, &done, &error);
@@ -441,8 +446,17 @@ const struct cli_command command_extend = {
     .remote = true,
 };
 
-static const struct cli_flag decision_flags[] = {
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "a comment, which is recorded in the audit log"},
+#define COMMENT_FLAG                                                                                                   \
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "a comment, which is recorded in the audit log"}
+
+static const struct cli_flag approve_flags[] = {
+    {
+        .name = "duration",
+        .value = "DURATION",
+        .kind = CLI_DURATION,
+        .help = "approve a shorter duration than the requested one",
+    },
+    COMMENT_FLAG,
     REQUEST_ID_FLAG,
     END,
 };
@@ -450,6 +464,12 @@ EXAMPLES(approve_examples) = {
     {
         .what = "approve a request",
         .text = "lapse approve $GRANT --reason \"agreed in the incident call\"",
+        .as = ONCALL,
+        .grant = "PENDING",
+    },
+    {
+        .what = "approve only five minutes",
+        .text = "lapse approve $GRANT --duration 5m",
         .as = ONCALL,
         .grant = "PENDING",
     },
@@ -462,13 +482,17 @@ const struct cli_command command_approve = {
     .operands_min = 1,
     .operands_max = 1,
     .summary = "approve a pending request",
-    .details = "Requires the approver role. You cannot approve your own request.",
-    .flags = decision_flags,
+    .details = "Requires the approver role. You cannot approve your own request.\n\n"
+               "With --duration, the grant lasts at most that long. For an extension, it is the additional time. If "
+               "several approvers set a duration, the shortest applies. A duration that is longer than the requested "
+               "one is rejected. The flag requires feature level 7.",
+    .flags = approve_flags,
     .examples = approve_examples,
     .run = cmd_decide,
     .remote = true,
 };
 
+static const struct cli_flag deny_flags[] = {COMMENT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(deny_examples) = {
     {
         .what = "deny a request",
@@ -486,7 +510,7 @@ const struct cli_command command_deny = {
     .operands_max = 1,
     .summary = "deny a pending request",
     .details = "Requires the approver role.",
-    .flags = decision_flags,
+    .flags = deny_flags,
     .examples = deny_examples,
     .run = cmd_decide,
     .remote = true,

@@ -56,7 +56,9 @@ static void add_pending_row(struct output_table *table, const void *item, int64_
 {
     const struct lapse_grant *grant = item;
     char duration[96], age[32], approvals[96];
-    if (grant->duration_ms > 0)
+    if (grant->approved_duration_ms > 0)
+        output_shortened(grant, duration, sizeof duration);
+    else if (grant->duration_ms > 0)
         duration_format(grant->duration_ms, duration, sizeof duration);
     else
         (void)snprintf(duration, sizeof duration, "until %.64s", output_time(grant->deadline_ms, now_ms).text);

@@ -167,7 +167,8 @@ lapse_result lapse_request(struct lapse_client *client, const struct lapse_reque
                            struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Approves a PENDING grant, which stays PENDING if its policy requires further approvals. Requires the approver role.
- * The grant's subject and requester cannot approve it, unless the policy allows self-approval. */
+ * The grant's subject and requester cannot approve it, unless the policy allows self-approval. From feature level 7,
+ * a nonzero `duration_ms` shortens the request. A duration that exceeds the requested one fails with OUT_OF_RANGE. */
 lapse_result lapse_approve(struct lapse_client *client, const struct lapse_decision_args *args, uint32_t timeout_ms,
                            struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 

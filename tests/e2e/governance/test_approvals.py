@@ -7,9 +7,10 @@ clear error."""
 import json
 import unittest
 
+import grpc
 import pytest
 
-from tests.support.harness import Cluster, eventually, principal
+from tests.support.harness import Cluster, eventually, principal, refused
 
 pytestmark = [
     pytest.mark.users(
@@ -119,6 +120,29 @@ class Approvals(unittest.TestCase):
         revisions = [int(a["revision"]) for a in got["approvals"]]
         self.assertEqual(revisions, sorted(set(revisions)))
         self.assertEqual(revisions[-1], int(got["approved_revision"]))
+
+    def test_the_shortest_approved_duration_applies_and_the_requester_sees_both(self):
+        grant = self.request()
+        self.assertIn("it is for 10m", self.lapse("oncall", "approve", grant, "--duration", "11m", code=1))
+        self.lapse("oncall", "approve", grant, "--duration", "0s", code=64)
+        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "duration"):
+            self.cluster.grants("oncall", "Approve", grant_id=grant, duration_ms=-1)
+        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "only to an approval"):
+            self.cluster.grants("oncall", "Deny", grant_id=grant, duration_ms=1000)
+        self.lapse("oncall", "approve", grant, "--duration", "2m")
+        self.assertIn("2m (shortened from 10m)", self.lapse("lead1", "list", "--state", "pending"))
+        self.assertIn("2m (shortened from 10m)", self.lapse("lead1", "approve", grant, "--duration", "5m"))
+        self.lapse("dba1", "approve", grant)
+        got = self.grant(grant)
+        self.assertEqual(int(got["deadline_ms"]) - int(got["activated_ms"]), 120_000)
+        self.assertEqual([int(a.get("duration_ms", 0)) for a in got["approvals"]], [120_000, 300_000, 0])
+        self.assertIn("2m (shortened from 10m)", self.lapse("dev1", "get", grant))
+        records = self.lapse("auditor", "audit", "query", "--grant", grant, "--output", "json")
+        self.assertRegex(records, r'"approved_duration_ms":"?120000\b')
+        self.assertRegex(records, r'"requested_duration_ms":"?600000\b')
+        evidence = self.cluster.lapse("dev1", "evidence", grant, code=12).stdout
+        self.assertRegex(evidence, r"Duration\W+2 ?m\w* \(shortened from 10 ?m")
+        self.assertRegex(evidence, r"Approved by user:lead1 \(approval 2\), for 5 ?m\w* instead of 10 ?m")
 
     def test_duplicate_and_out_of_order_approvals_are_rejected(self):
         grant = self.request()

@@ -167,11 +167,12 @@ class DocumentsTest(unittest.TestCase):
 
         reader.values["GRANT"] = re.search(r"\b[0-9A-Z]{26}\b", reader.run_command("lapse request", "dev1"))[0]
         self.denied(point, *orders)
-        reader.run_command("lapse approve", "oncall")
+        reader.run_command("lapse approve $GRANT --reason", "oncall")
         self.permitted(point, *orders)
         self.assertIn("yes", reader.run_command("lapse check user:dev1", "proxy1"))
+        shorten = reader.take("lapse approve $GRANT --duration")
         more = re.search(r"\b[0-9A-Z]{26}\b", reader.run_command("lapse extend", "dev1"))[0]
-        reader.shell("oncall", f"lapse approve {more}")
+        self.assertIn("5m (shortened from 30m)", reader.shell("oncall", shorten.replace("$GRANT", more)))
         watched = reader.start_command("lapse watch", "proxy1")
         other = reader.grant("dev1", "db/staging/orders")
         eventually("the watch shows the grant", lambda: other in watched())

@@ -103,7 +103,7 @@ class Evidence(unittest.TestCase):
     def test_widely_separated_records_are_each_signed(self):
         grant = self.cluster.request_active(resource="db/long")
         self.lapse("lock", "resource", "db/long", "--reason", "a restart", user="operator")
-        self.lapse("unlock", "resource:db/long", user="operator")
+        self.lapse("unlock", "resource:db/long", "--reason", "it is back", user="operator")
         roles = self.cluster.stub("operator", "Cluster").SetRoles
         for batch in range(0, 2400, 48):
             for response in [
@@ -123,6 +123,7 @@ class Evidence(unittest.TestCase):
             [entry["type"] for entry in timeline["timeline"]],
             [f"EVENT_{word}" for word in ("REQUESTED", "APPROVED", "ACTIVATED", "LOCKED", "UNLOCKED", "REVOKED")],
         )
+        self.assertEqual([entry["detail"] for entry in timeline["timeline"][3:5]], ["a restart", "it is back"])
         with tempfile.TemporaryDirectory() as temporary:
             keys = pathlib.Path(temporary) / "keys.json"
             keys.write_text(self.cluster.audit_keys())

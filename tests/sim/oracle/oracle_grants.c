@@ -19,12 +19,14 @@
 #define LATE_MS 20
 
 struct model_grant {
-    struct grant_id id, parent;
+    struct grant_id id, parent, extended;
     bool extends; /* It extends another grant, so its deadline is fixed when it is requested. */
     uint32_t state;
     uint32_t uses, max_uses;
     int64_t requested_ms, approved_ms, duration_ms, not_before_ms, deadline_ms, pending_until_ms;
-    bool fixed; /* The deadline may no longer change. */
+    int64_t length_ms;   /* The requested duration, also if it was specified as a deadline. */
+    int64_t shortest_ms; /* The shortest duration that an approver has allowed, or 0. */
+    bool fixed;          /* The deadline may no longer change. */
     uint64_t ended_revision;
     uint64_t live_hash;
 };
@@ -200,10 +202,66 @@ static int64_t add_real_duration(const struct grants_model *model, int64_t begin
                                        : begin_ms + duration_ms - duration_ms / 2;
 }
 
+/* Returns the deadline of the grant that an extension extends, or 0. */
+static int64_t extended_deadline_ms(const struct grants_model *model, struct grant_id extended)
+{
+    return grant_id_is_zero(extended) ? 0 : find_model_grant(model, extended)->deadline_ms;
+}
+
+/* Follows the approvers' durations. The workloads repeat the duration in the comment, so that the model does not depend
+ * on what the store has recorded of it. */
+static const char *follow_durations(const struct grants_model *model, struct model_grant *known,
+                                    const struct store_event *event)
+{
+    const struct grant *grant = event->grant;
+    if (event->type == STORE_EVENT_REQUESTED) {
+        const int64_t begin_ms =
+            max_i64(max_i64(event->time_ms, grant->not_before_ms), extended_deadline_ms(model, grant->extends));
+        known->length_ms = grant->duration_ms != 0 ? grant->duration_ms : grant->deadline_ms - begin_ms;
+    }
+    if (event->type == STORE_EVENT_APPROVED && grant->n_approvals > 0 && event->actor.len > 0) {
+        const struct grant_approval *last = &grant->approvals[grant->n_approvals - 1];
+        char comment[32];
+        const int64_t allowed_ms =
+            slice_to_cstr(last->comment, comment, sizeof comment) ? strtoll(comment, NULL, 10) : 0;
+        if (allowed_ms > known->length_ms) {
+            return "approves more than the requested duration";
+        }
+        if (last->duration_ms != (allowed_ms < known->length_ms ? allowed_ms : 0)) {
+            return "does not record the approver's duration";
+        }
+        if (last->duration_ms != 0 && (known->shortest_ms == 0 || allowed_ms < known->shortest_ms)) {
+            known->shortest_ms = allowed_ms;
+        }
+    }
+    return grant->approved_duration_ms == known->shortest_ms &&
+                   grant->requested_duration_ms == (known->shortest_ms == 0 ? 0 : known->length_ms)
+               ? NULL
+               : "does not show the requested and the shortest approved duration";
+}
+
+/* Checks the deadline that the last approval gives a shortened request. */
+static const char *check_shortened_deadline(const struct grants_model *model, const struct model_grant *known,
+                                            const struct store_event *event)
+{
+    const int64_t begin_ms = max_i64(event->time_ms, known->not_before_ms);
+    int64_t end_ms = max_i64(add_real_duration(model, begin_ms, known->shortest_ms),
+                             extended_deadline_ms(model, known->extended) + known->shortest_ms);
+    if (known->deadline_ms != 0) {
+        end_ms = min_i64(end_ms, known->deadline_ms);
+    }
+    end_ms = min_i64(end_ms, latest_end_ms(model, known));
+    end_ms = min_i64(end_ms, tasks_model_end_ms(model->tasks, event->grant->task_id, event->time_ms));
+    return event->grant->deadline_ms == end_ms ? NULL : "sets a deadline other than start + the shortest duration";
+}
+
 static const char *check_deadline(const struct grants_model *model, const struct model_grant *known,
                                   const struct store_event *event)
 {
     const struct grant *grant = event->grant;
+    if (known->shortest_ms != 0 && event->type == STORE_EVENT_APPROVED && grant->state == GRANT_APPROVED) {
+        return check_shortened_deadline(model, known, event);
+    }
     bool known_before = known->extends && event->type != STORE_EVENT_REQUESTED;
     const int64_t task_ms = tasks_model_end_ms(model->tasks, grant->task_id, event->time_ms);
     bool is_cut = !known->fixed && grant->deadline_ms == task_ms && task_ms < known->deadline_ms;
@@ -286,6 +344,7 @@ static void update_model_grant(struct model_grant *known, const struct store_eve
     const struct grant *grant = event->grant;
     if (event->type == STORE_EVENT_REQUESTED) {
         known->parent = grant->parent;
+        known->extended = grant->extends;
         known->extends = !grant_id_is_zero(grant->extends);
         known->requested_ms = event->time_ms;
         known->duration_ms = grant->duration_ms;
@@ -313,6 +372,7 @@ static void grant_event(struct grants_model *model, const struct store_event *ev
         known = add_model_grant(model, event->grant->id);
     }
     const char *wrong = check_arrow(known, event);
+    wrong = wrong != NULL ? wrong : follow_durations(model, known, event);
     wrong = wrong != NULL ? wrong : check_deadline(model, known, event);
     wrong = wrong != NULL ? wrong : check_end(known, event);
     wrong = wrong != NULL ? wrong : check_lateness(model, known, event);

@@ -148,6 +148,9 @@ static const char *grant_event(struct seen_task *task, const struct store_event 
     if (grant->state == GRANT_APPROVED && !task->started) {
         task->started = true;
         task->end_ms = event->time_ms + task->budget.time_ms;
+        if (grant->approved_duration_ms != 0 && grant->deadline_ms < task->end_ms) {
+            task->end_ms = grant->deadline_ms;
+        }
     }
     if (event->type == STORE_EVENT_REVOKED && grant->task_root && event->time_ms < task->end_ms) {
         task->end_ms = event->time_ms;

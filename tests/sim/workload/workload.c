@@ -232,6 +232,22 @@ static void record_use(struct workload *workload, struct workload_op *op, struct
     buf_free(&bytes);
 }
 
+/* Returns a duration from 50 ms to about 100 s, with a roughly uniform logarithm. */
+static int64_t draw_duration_ms(struct sim *sim)
+{
+    return (50 + (int64_t)sim_below(sim, 50)) << sim_below(sim, 11);
+}
+
+void workload_shorten(struct sim *sim, struct workload_op *op)
+{
+    if (!sim_chance(sim, 250000)) {
+        return;
+    }
+    op->command.approve.duration_ms = (uint64_t)draw_duration_ms(sim);
+    (void)snprintf(op->name, sizeof(op->name), "%lld ms", (long long)op->command.approve.duration_ms);
+    op->command.approve.comment = slice_str(op->name);
+}
+
 static void act_on(struct workload *workload, struct workload_op *op, enum command_type type)
 {
     struct sim *sim = workload->sim;
@@ -242,6 +258,9 @@ static void act_on(struct workload *workload, struct workload_op *op, enum comma
     }
     switch (type) {
     case COMMAND_APPROVE:
+        draw_approver(workload, op, known);
+        workload_shorten(sim, op);
+        break;
     case COMMAND_DENY:
         draw_approver(workload, op, known);
         break;
@@ -337,12 +356,6 @@ void workload_next(struct workload *workload, struct workload_op *op)
 }
 
 /* --- Parameters of a request -------------------------------------------------------------------------------------- */
-
-/* Returns a duration from 50 ms to about 100 s, with a roughly uniform logarithm. */
-static int64_t draw_duration_ms(struct sim *sim)
-{
-    return (50 + (int64_t)sim_below(sim, 50)) << sim_below(sim, 11);
-}
 
 void workload_fill(struct workload *workload, struct workload_op *op, int64_t now_ms)
 {

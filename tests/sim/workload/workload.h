@@ -31,6 +31,8 @@ void workload_free(struct workload *workload);
 void workload_next(struct workload *workload, struct workload_op *op);
 void workload_fill(struct workload *workload, struct workload_op *op, int64_t now_ms);
 void workload_succeeded(struct workload *workload, const struct workload_op *op);
+/* Sometimes gives an approval a duration. Its comment then starts with the same number of milliseconds. */
+void workload_shorten(struct sim *sim, struct workload_op *op);
 /* Generates a read, or a write that always succeeds. */
 void workload_probe(struct workload *workload, struct workload_op *op, bool is_read);
 void workload_query(const struct workload_op *op, struct grant_query *query);

@@ -112,6 +112,9 @@ void tasks_next(struct tasks *tasks, struct workload_op *op)
     } else if (roll < 88) {
         command->type = roll < 85 ? COMMAND_APPROVE : COMMAND_DENY;
         command->principal = copy_name(op->principal, "user:app0");
+        if (command->type == COMMAND_APPROVE) {
+            workload_shorten(sim, op);
+        }
     } else if (roll < 96) {
         command->type = COMMAND_REVOKE;
     } else {

@@ -43,6 +43,7 @@ unit_programs += {
     'lookup/test_rules.c',
     'movers_fixture.c',
     'operations/test_apply_approve.c',
+    'operations/test_approved_duration.c',
     'operations/test_change_sets.c',
     'operations/test_command.c',
     'operations/test_event_estimate.c',

@@ -86,6 +86,8 @@ static void generate_decision(struct random_commands *world, struct command *com
     command_set_grant(command, random_chance(world, 70) ? some_pending(world) : some_grant(world));
     command->principal = random_chance(world, 20) ? random_person(world) : PICK(world, approvers);
     fixture_set_comment(command, "seen");
+    if (command->type == COMMAND_APPROVE && store_level(world->store) >= LEVEL_SEVENTH && random_chance(world, 25))
+        command->approve.duration_ms = 1 + random_pick(world, 1u << random_pick(world, 18));
 }
 
 /* Generates an extension request, for an active grant if there is one. */
