@@ -2,9 +2,11 @@
 
 import { html, useState } from './preact.js';
 import { endAccess } from './api.js';
-import { useQuery, useGrants } from './data.js';
+import { useGrants } from './data.js';
+import { ExposureList, useExposures } from './exposures.js';
 import { useValue } from './observable.js';
 import { Receipts } from './receipts.js';
+import { readFirst, useRefreshed } from './refresh.js';
 import { go, link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
@@ -25,7 +27,7 @@ import {
   useFirst,
 } from './ui.js';
 
-const CHANGES = ['EVENT_TASK_STARTED', 'EVENT_TASK_REFUSED', 'EVENT_TASK_ENDED'];
+const PAGE = 250;
 const LIVE = ['PENDING', 'APPROVED', 'ACTIVE'];
 const END_LABELS = { TASK_EXPIRED: 'Expired', TASK_REVOKED: 'Stopped', TASK_COMPLETED: 'Completed' };
 const REASON = 'stopped in the console';
@@ -46,15 +48,15 @@ export function useAgentCount(me) {
 export function Agents({ path }) {
   const me = useValue(info),
     [, id] = path;
-  // Only operators and auditors receive task events, and not every use has an event, so the list is also polled.
-  const { response, error } = useQuery('Tasks/List', id ? { prefix: id } : {}, {
-    list: 'tasks',
-    eachMs: 3000,
-    after: CHANGES,
-  });
-  const others = (useResponsibleGrants(me).grants ?? []).filter(grant => !id && !grant.task_id);
   const seesAll = id || hasRole(me, 'operator', 'auditor');
-  const tasks = (response?.tasks ?? [])
+  const [most, setMost] = useState(PAGE);
+  // Only operators and auditors receive task events, and not every use has an event, so the list is also polled.
+  const { content: response, error } = useRefreshed(
+    signal => readFirst('Tasks/List', { prefix: id, mine: !seesAll }, 'tasks', most, signal),
+    { key: `${id} ${seesAll}`, version: most, eachMs: 3000, isOutdatedBy: event => event.task || event.grant?.task_id },
+  );
+  const others = (useResponsibleGrants(me).grants ?? []).filter(grant => !id && !grant.task_id);
+  const tasks = (response?.entries ?? [])
     .filter(task => seesAll || [task.responsible, task.requester].includes(me.name))
     .reverse();
   const [firstTasks, moreTasks] = useFirst(tasks, 'task'),
@@ -63,6 +65,12 @@ export function Agents({ path }) {
     <${PageHead} title="AI agents" lead="Tasks and workloads that you are responsible for. Stopping a task revokes all grants of its AI agent and helpers." />
     <${Failure} error=${error} />
     ${!response && !error && html`<${Loading} />`}
+    ${
+      response?.hasMore &&
+      html`
+      <p class="unusual"><b>Only the oldest ${count(most, 'task')} are loaded.</b> To find the grants of one AI agent, <a href=${link('revoke')}>search for its name</a>.</p>
+      <div class="buttons"><${Button} onClick=${() => setMost(2 * most)}>Load newer tasks<//></div>`
+    }
     ${
       response &&
       tasks.length + others.length === 0 &&
@@ -120,13 +128,26 @@ function Task({ task, me, isOpen }) {
       <details class="history" open=${shows} onToggle=${event => setShows(event.target.open)}>
         <summary>Requests of this task</summary>${shows && html`<${TaskRequests} id=${task.id} />`}
       </details>
-      ${isStopped && html`<${Receipts} query=${{ grant_id: task.id }} />`}
+      ${!isRunning && html`<${Outcome} task=${task} wasRevoked=${isStopped || task.barrier_id > 0} isBrief=${!isOpen} />`}
       <${Failure} error=${error} />
       <div class="buttons">
         ${isRunning && mayStop && html`<${Button} kind="danger" busy=${busy} onClick=${run} aria-label="Stop the task of ${plain(task.agent)}">Stop<//>`}
         <a class="button quiet" href=${link('evidence', task.id)}>Full timeline</a>
       </div>
     </li>`;
+}
+
+/** Shows whether the sessions of an ended task are terminated. A task that has expired or was completed has no receipts. */
+function Outcome({ task, wasRevoked, isBrief }) {
+  const exposures = html`<${TaskExposures} id=${task.id} />`;
+  return wasRevoked
+    ? html`<${Receipts} query=${{ grant_id: task.id }} isBrief=${isBrief} ifMissing=${exposures} />`
+    : exposures;
+}
+
+function TaskExposures({ id }) {
+  const { response } = useExposures({ selector: { grant_id: id } });
+  return html`<${ExposureList} exposures=${response?.exposures ?? []} />`;
 }
 
 function TaskRequests({ id }) {

@@ -1,14 +1,19 @@
 // The Evidence page: searches for the users who had access to a resource, and shows the documents that `lapse evidence` and
 // `lapse report` generate for auditors.
 
-import { html, useEffect, useState } from './preact.js';
+import { html, useState } from './preact.js';
 import { fetchDocument } from './api.js';
 import { useQuery } from './data.js';
+import { useExposures } from './exposures.js';
+import { observable, useValue } from './observable.js';
+import { overlaps } from './policy.js';
 import { NotFound } from './preview.js';
+import { useRefreshed } from './refresh.js';
 import { go, link } from './route.js';
-import { count, list, person, plain, shown } from './text.js';
+import { hasRole, info } from './session.js';
+import { count, list, people, person, plain, shown } from './text.js';
 import { moment } from './time.js';
-import { Badge, Button, Choice, Empty, Failure, Field, Loading, PageHead, useFirst } from './ui.js';
+import { Badge, Button, Choice, Empty, Failure, Field, Loading, PageHead, STATES, useFirst } from './ui.js';
 
 const PERIODS = [
   ['-1d', 'Last day'],
@@ -30,22 +35,13 @@ export function Evidence({ path, query }) {
     ${query.get('resource') && html`<${AccessHistory} key=${`response ${query}`} query=${query} />`}`;
 }
 
-/** Returns {content, error} for a document that the console generates. */
-export function useDocument(name, query) {
-  const [view, setView] = useState({});
-  useEffect(() => {
-    let wanted = true;
-    const show = next => wanted && setView(next);
-    setView({});
-    fetchDocument(name, query).then(
-      content => show({ content }),
-      error => show({ error }),
-    );
-    return () => {
-      wanted = false;
-    };
-  }, [name, JSON.stringify(query)]);
-  return view;
+/** The number of times that Search was pressed. A repeated search does not change the URL, but must generate the document again. */
+const searches = observable(0);
+
+/** Returns {content, error} for a document that the console generates. `isOutdatedBy` is as for useRefreshed. */
+export function useDocument(name, query, isOutdatedBy) {
+  const key = JSON.stringify([name, query, useValue(searches)]);
+  return useRefreshed(() => fetchDocument(name, query), { key, isOutdatedBy });
 }
 
 // --- Access to a resource in a period --------------------------------------------------------------------------------
@@ -58,7 +54,9 @@ export function Search({ page, query, isOptional = false }) {
   const period = from.startsWith('-') ? from : '';
   const search = event => {
     event.preventDefault();
-    go(page, { resource: resource.trim(), from, ...(!period && to && { to }) });
+    const next = { resource: resource.trim(), from, ...(!period && to && { to }) };
+    if (String(new URLSearchParams(next)) === String(query)) searches.set(searches.get() + 1);
+    else go(page, next);
   };
   return html`
     <form class="card question" onSubmit=${search} role="search">
@@ -85,26 +83,31 @@ export const periodOf = query =>
   Object.fromEntries(['from', 'to'].filter(name => query.get(name)).map(name => [name, inZone(query.get(name))]));
 
 function AccessHistory({ query }) {
-  const { content, error } = useDocument('who', {
-    resource: query.get('resource'),
-    ...periodOf(query),
-    format: 'json',
-  });
+  const resource = query.get('resource');
+  const isOutdatedBy = ({ grant, session }, content) =>
+    grant?.activated_ms
+      ? overlaps(resource, grant.resource)
+      : session && content?.access.some(each => each.grant.id === session.grant_id);
+  const { content, error } = useDocument('who', { resource, ...periodOf(query), format: 'json' }, isOutdatedBy);
   if (!content) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   return html`<${AccessTable} ...${content} />`;
 }
 
 function AccessTable({ access, subjects, who: request, missing }) {
   const [first, more] = useFirst(access, 'grant');
+  const exposures = useExposures({}, hasRole(info.get(), 'operator', 'auditor')).response?.exposures ?? [];
+  const exposed = new Set(
+    exposures.flatMap(each => [...(each.grants ?? []), ...(each.session?.grants ?? [])]).map(each => each.grant_id),
+  );
   if (access.length === 0) return html`<${NoAccess} resource=${request.resource} />`;
   return html`
-    <section>
+    <section class="history-table">
       <h2>${count(subjects, 'person', 'people')}, ${count(access.length, 'grant')}</h2>
       ${missing.length > 0 && html`<p class="failure">This list is incomplete. Missing: ${list(missing.map(plain))}</p>`}
       <div class="table-frame" tabindex="0" role="region" aria-label="Users who had access">
         <table>
-          <thead><tr><th>Subject</th><th>Resource</th><th>From</th><th>To</th><th>Used</th><th><span class="visually-hidden">Evidence</span></th></tr></thead>
-          <tbody>${first.map(each => html`<${AccessRow} key=${each.grant.id} ...${each} />`)}</tbody>
+          <thead><tr><th>Subject</th><th>Resource</th><th>Approved by</th><th>From</th><th>To</th><th>Used</th><th><span class="visually-hidden">Evidence</span></th></tr></thead>
+          <tbody>${first.map(each => html`<${AccessRow} key=${each.grant.id} isExposed=${exposed.has(each.grant.id)} ...${each} />`)}</tbody>
         </table>
       </div>
       ${more}
@@ -119,21 +122,48 @@ function NoAccess({ resource }) {
     ${found && !found.known && html`<div class="preview"><${NotFound} found=${found} /></div>`}`;
 }
 
-const AccessRow = ({ grant, started_ms, ended_ms, live, use }) => html`
-  <tr>
-    <td><b>${person(grant.subject)}</b></td>
-    <td>${shown(grant.resource)} <span class="soft">${plain(grant.actions.join(', '))}</span></td>
-    <td>${moment(started_ms)}</td>
-    <td>${live ? html`<${Badge} tone="accent">until ${moment(ended_ms)}<//>` : moment(ended_ms)}</td>
-    <td>${use ? html`${count(use.count, 'time')}, last ${moment(use.last_ms)}` : html`<span class="soft">no use on record</span>`}</td>
-    <td><a href=${link('evidence', grant.id)}>Evidence</a></td>
-  </tr>`;
+const approversOf = grant =>
+  grant.automatic
+    ? html`policy ${shown(grant.policy)} <span class="soft">${grant.break_glass ? 'break-glass' : 'automatically'}</span>`
+    : people((grant.approvals ?? []).map(approval => approval.approver));
+
+/** Returns why the access may have outlasted its grant, if the audit log or an open exposure shows that. */
+function warningOf({ isExposed, sessions, enforcement }) {
+  const nOpen = sessions.filter(session => !Number(session.ended_ms)).length;
+  if (isExposed) return 'Exposure is open';
+  if (nOpen > 0) return `${count(nOpen, 'session')} without a recorded end`;
+  return ['OUTCOME_FAILED', 'OUTCOME_NOT_ENDED'].includes(enforcement?.outcome) && 'Not verified at the time';
+}
+
+function Ending({ grant, ended_ms, live, ...access }) {
+  if (live) return html`<${Badge} tone="accent">until ${moment(ended_ms)}<//>`;
+  const warning = warningOf(access);
+  return html`
+    ${moment(ended_ms)} <span class="soft">${STATES[grant.state]}${grant.ended_by && html`${' '}by ${person(grant.ended_by)}`}</span>
+    ${warning && html`<p class="warning">${warning}</p>`}`;
+}
+
+function AccessRow(access) {
+  const { grant, started_ms, use } = access;
+  return html`
+    <tr>
+      <td><b>${person(grant.subject)}</b></td>
+      <td>${shown(grant.resource)} <span class="soft">${plain(grant.actions.join(', '))}</span></td>
+      <td data-label="Approved by">${approversOf(grant)}</td>
+      <td data-label="From">${moment(started_ms)}</td>
+      <td data-label="To"><${Ending} ...${access} /></td>
+      <td data-label="Used">${use ? html`${count(use.count, 'time')}, last ${moment(use.last_ms)}` : html`<span class="soft">no use on record</span>`}</td>
+      <td><a href=${link('evidence', grant.id)}>Evidence</a></td>
+    </tr>`;
+}
 
 // --- Documents -------------------------------------------------------------------------------------------------------
 
 function Timeline({ grant, listsAll }) {
   const all = { 'all-sessions': 'true' };
-  const view = useDocument(`evidence/${encodeURIComponent(grant)}`, { format: 'html', ...(listsAll && all) });
+  const view = useDocument(`evidence/${encodeURIComponent(grant)}`, { format: 'html', ...(listsAll && all) }, event =>
+    [event.grant?.id, event.grant?.task_id, event.session?.grant_id].includes(grant),
+  );
   const isSummarized = !listsAll && view.content?.includes('--all-sessions');
   return html`
     <${PageHead} title="Evidence" lead="The complete history of one grant or task, from verified audit records.">

@@ -6,6 +6,8 @@ import { html, useState } from './preact.js';
 import { change, outage } from './api.js';
 import { useQuery } from './data.js';
 import { useValue } from './observable.js';
+import { SessionList } from './preview.js';
+import { readFirst, useRefreshed } from './refresh.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { people, person, shown } from './text.js';
@@ -30,6 +32,10 @@ import {
 const REFRESH = { after: ['EVENT_EXPOSURE_OPENED', 'EVENT_EXPOSURE_RESOLVED'], eachMs: 10_000 };
 const LATEST_RESOLUTIONS = { filter: { types: [71] }, descending: true, page_size: 20 }; // lapse.v1.EVENT_EXPOSURE_RESOLVED
 const SUBJECTS_SHOWN = 8;
+// The search for an absent point's sessions reads the newest records of at most this many grants.
+const GRANTS_SEARCHED = 16,
+  RECORDS_SEARCHED = 200;
+const POINTS = { list: 'points', after: ['EVENT_POINT_ACTIVATED', 'EVENT_POINT_ENDED'], eachMs: 10_000 };
 
 const KINDS = {
   EXPOSURE_SESSION: 'Session not terminated',
@@ -89,14 +95,64 @@ const CheckOnlyPoints = ({ exposures }) =>
     <${ExposureList} exposures=${exposures} />
   </section>`;
 
-/** Shows complete exposures, or the summaries that a barrier has. */
-export function ExposureList({ exposures }) {
+const isAbsent = exposure => exposure.kind === 'EXPOSURE_ABSENT';
+
+/** Shows complete exposures, or the summaries that a barrier has. With `grantId`, it lists only the sessions of that grant. */
+export function ExposureList({ exposures, grantId }) {
   const [first, more] = useFirst(exposures, 'exposure');
+  const needsPoints = hasRole(useValue(info), 'operator', 'auditor') && first.some(isAbsent);
+  const points = useQuery(needsPoints && 'Enforcement/ListPoints', {}, POINTS).response?.points ?? [];
+  const hasRestarted = exposure =>
+    isAbsent(exposure) && points.some(point => point.id === exposure.point && !point.absent_since_ms && !point.fenced);
   return (
     exposures.length > 0 &&
     html`
-    <ul class="cards exposures">${first.map(exposure => html`<${Exposure} key=${exposure.id} exposure=${exposure} />`)}</ul>${more}`
+    <ul class="cards exposures">${first.map(
+      exposure =>
+        html`<${Exposure} key=${exposure.id} exposure=${exposure} grantId=${grantId} hasRestarted=${hasRestarted(exposure)} />`,
+    )}</ul>${more}`
   );
+}
+
+/**
+ * Returns {sessions, isComplete} with the sessions of an absent point that have no recorded end. The cluster lists only the sessions
+ * of registered points, so they come from the audit log.
+ */
+async function readLostSessions(exposure, grantId, signal) {
+  const ids = grantId ? [grantId] : (exposure.grants?.map(grant => grant.grant_id) ?? ['']);
+  const toMs = Math.max(exposure.since_ms, exposure.until_ms ?? 0) + 1;
+  const sessions = [];
+  let isComplete = ids.length <= GRANTS_SEARCHED;
+  for (const id of ids.slice(0, GRANTS_SEARCHED)) {
+    const filter = { grant_id: id, types: ['EVENT_SESSION_STARTED', 'EVENT_SESSION_ENDED'], to_ms: toMs };
+    const { entries, hasMore } = await readFirst(
+      'Audit/Query',
+      { filter, descending: true },
+      'records',
+      RECORDS_SEARCHED,
+      signal,
+    );
+    const newest = new Map(entries.toReversed().map(({ readable }) => [readable.session.id, readable]));
+    for (const { type, session } of newest.values())
+      if (type === 'EVENT_SESSION_STARTED' && session.point === exposure.point) sessions.push(session);
+    isComplete &&= !hasMore;
+  }
+  return { sessions, isComplete };
+}
+
+function LostSessions({ exposure, grantId }) {
+  const { content, error } = useRefreshed(signal => readLostSessions(exposure, grantId, signal), {
+    key: `${exposure.id} ${grantId}`,
+  });
+  if (error)
+    return html`<p class="remedy soft">The sessions of this point could not be read: ${shown(error.message)}</p>`;
+  if (!content || (content.isComplete && content.sessions.length === 0)) return null;
+  return html`
+    <div class="ends">
+      <h3>Sessions to check</h3>
+      <${SessionList} sessions=${content.sessions} />
+      ${!content.isComplete && html`<p class="soft">There may be others. The evidence of each grant lists all of its sessions.</p>`}
+    </div>`;
 }
 
 const nameOf = exposure => shown(exposure.point ?? exposure.principal);
@@ -120,7 +176,11 @@ function evidenceFor({ kind, session, revision }) {
     : 'Restart the enforcement point at the same location, so that it can verify the termination.';
 }
 
-function Exposure({ exposure }) {
+const RESTARTED = `The enforcement point has restarted, but has not verified the termination. An agent first waits until each program
+  with earlier sessions has reconnected, so restart the program that its log reports as disconnected. Otherwise, check the point's log
+  for scan errors, and check that its location is unchanged.`;
+
+function Exposure({ exposure, grantId, hasRestarted }) {
   const { id, kind, session, grants = [] } = exposure,
     me = useValue(info),
     isObserving = kind === 'EXPOSURE_OBSERVED' && exposure.point && !exposure.revision;
@@ -148,16 +208,17 @@ function Exposure({ exposure }) {
   return html`
     <li class="card">
       <div class="access-head">
-        <h2><b>${nameOf(exposure)}</b> <span class="soft">exposure ${id}</span></h2><${Badge} tone="open">${KINDS[kind] ?? kind}<//>
+        <h2><b>${nameOf(exposure)}</b> <span class="soft">exposure ${id}</span></h2><${Badge} tone="open">${hasRestarted ? 'Restarted, not verified' : (KINDS[kind] ?? kind)}<//>
       </div>
       <p class="why">${shown(exposure.reason)}</p>
       <${Facts} of=${facts} />
+      ${isAbsent(exposure) && html`<${LostSessions} exposure=${exposure} grantId=${grantId} />`}
       ${isObserving && html`<p class="remedy">This exposure is resolved when the proxy and the agent enforce.</p>`}
       ${
         kind !== 'EXPOSURE_CHECK_ONLY' &&
         !isObserving &&
         html`
-        <p class="remedy">${evidenceFor(exposure)} After checking at the resource that the access has ended, an operator can attest it:</p>
+        <p class="remedy">${hasRestarted ? RESTARTED : evidenceFor(exposure)} After checking at the resource that the access has ended, an operator can attest it:</p>
         <${Command} text=${`lapse exposures resolve ${shellWord(String(id))} --reason TEXT`} />
         ${hasRole(me, 'operator') && html`<${Attestation} id=${id} />`}`
       }

@@ -11,6 +11,7 @@ import { hasRole, info } from './session.js';
 import { person, shown } from './text.js';
 
 const POLL_MS = 2000;
+const LOCKS_MAX = 100;
 const PREVIEW_ITEMS_MAX = 24; // The limit of lapse.v1.PreviewRequest.items.
 const LOCK_EVENTS = ['EVENT_LOCKED', 'EVENT_UNLOCKED', 'EVENT_OFFBOARDED'];
 const LOCK_REFUSAL = /^(\S+) is locked \((.*)\); ask an operator/s; // The message of locks_refuse in store/lookup/lock_lookup.c.
@@ -22,8 +23,9 @@ const LOCK_REFUSAL = /^(\S+) is locked \((.*)\); ask an operator/s; // The messa
 
 /** @type {(grants: Grant[], options: {signal: AbortSignal}) => Promise<(Lock | undefined)[]>} */
 async function findByListing(grants, options) {
-  const locks = [];
-  for (const prefix of ['resource:', 'subject:'])
+  const { locks = [], next_page_token: hasMore } = await call('Locks/List', { page_size: LOCKS_MAX }, options);
+  // Each offboarding leaves a lock, so a long list is searched by name instead of being read completely.
+  for (const prefix of hasMore ? ['resource:', ...new Set(grants.map(grant => `subject:${grant.subject}`))] : [])
     for await (const page of pages('Locks/List', { prefix }, options)) locks.push(...(page.locks ?? []));
   return grants.map(grant =>
     locks.find(lock =>

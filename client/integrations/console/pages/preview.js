@@ -9,12 +9,16 @@ import { moment } from './time.js';
 
 const TYPED_MS = 250,
   SHOWN = 6,
-  MOST = 1000; // A preview stops counting at this number of grants or connections.
+  MOST = 100; // A preview stops counting at this number of grants or connections.
+// Enforcement points report their sessions with a delay, and a busy cluster has too many events to reload after each.
+export const PREVIEW_EACH_MS = 2000;
+const GRANTS = { list: 'grants', most: MOST, eachMs: 2 * PREVIEW_EACH_MS };
 
 /** Lists the connections that will be terminated. `point` is set for a lock on an enforcement point, which may be configured to keep them. */
 export function Sessions({ sessions, omissions = [], point, more }) {
   if (sessions.length === 0 && omissions.length > 0) return html`<${Omissions} omissions=${omissions} />`;
-  if (sessions.length === 0) return html`<p class="soft">No open connection will be terminated.</p>`;
+  if (sessions.length === 0)
+    return html`<p class="soft">No open connection is reported. Enforcement points can take a few seconds to report a new one.</p>`;
   return html`
     <div class="ends">
       <h2>${count(sessions.length, 'open connection')}${more && ' and more'} ${point ? 'at this enforcement point' : 'will be terminated'}</h2>
@@ -42,7 +46,7 @@ const Some = ({ of: all, each }) => html`
   ${all.length > SHOWN && html`<p class="soft">and ${(all.length - SHOWN).toLocaleString('en')} more</p>`}`;
 
 /** Returns `value` as of the last pause in typing. */
-function usePaused(value) {
+export function usePaused(value) {
   const [paused, setPaused] = useState(value);
   useEffect(() => {
     const timer = setTimeout(setPaused, TYPED_MS, value);
@@ -80,13 +84,14 @@ export function Preview({ target, filter, point, children }) {
     isKnown && filter && 'Grants/List',
     {
       filter: { ...filter, states: ['APPROVED', 'ACTIVE'] },
+      page_size: MOST,
     },
-    { list: 'grants', most: MOST },
+    GRANTS,
   );
   const { response: sessions } = useQuery(
     isKnown && 'Enforcement/ListSessions',
-    { filter, point, with_omissions: true },
-    { list: 'sessions', most: MOST },
+    { filter, point, with_omissions: true, page_size: MOST },
+    { list: 'sessions', most: MOST, eachMs: PREVIEW_EACH_MS },
   );
   if (found && !found.known) return html`<${Unknown} ...${target} />`;
   if (!isKnown || (filter && !grants) || !sessions) return null;
@@ -103,8 +108,8 @@ export function Preview({ target, filter, point, children }) {
 function AgentGrants({ name }) {
   const { response } = useQuery(
     'Grants/List',
-    { filter: { responsible: name, states: ['APPROVED', 'ACTIVE'] } },
-    { list: 'grants', most: MOST },
+    { filter: { responsible: name, states: ['APPROVED', 'ACTIVE'] }, page_size: MOST },
+    GRANTS,
   );
   const n = response?.grants?.length ?? 0;
   return (

@@ -102,6 +102,31 @@ class Connect(WithDatabase, Accessible):
         self.assertIn("REVOKED: seen enough", session.wait_ended())
         dev.sees("You have no access at the moment", "Revoked by operator: seen enough")
 
+    def test_logging_out_terminates_the_session_and_invalidates_the_password(self):
+        dev = self.log_in("dev6")
+        self.request(dev)
+        dev.press("Request access")
+        dev.sees("Waiting for approval")
+        (grant,) = self.cluster.grants("operator", "List", filter={"subject": "user:dev6"}).grants
+        self.cluster.grants("oncall", "Approve", grant_id=grant.id)
+        dev.press("Connect")
+        ca_certificate, command = self.download(dev, "lapse-ca.pem"), self.copy(dev, "psql")
+        dev.press("Show password")
+        laptop = Laptop(self, command, self.copy(dev, "lps_"), ca_certificate)
+        session = laptop.session()
+        dev.press("Close")
+        dev.press("Log out")
+        dev.finds("Log in")
+        self.assertNotIn(session.pid, self.backends())
+        self.assertNotIn("has not confirmed", dev.text())
+        self.assertIn("FATAL", laptop.psql())
+        dev.browser.refresh()
+        dev.press("Log in")
+        dev.press("Connect")
+        dev.press("Show password")
+        Laptop(self, command, self.copy(dev, "lps_"), ca_certificate).session()
+        self.assertIn("FATAL", laptop.psql())
+
     def test_logout_warns_if_the_console_has_lost_the_login(self):
         dev = self.log_in("dev5")
         # Omit the cookie only from the logout. After a real restart, the page could show the login form before the

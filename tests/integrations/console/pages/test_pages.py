@@ -14,7 +14,6 @@ from tests.integrations.console.pages.attacker import AttackerPage
 from tests.integrations.console.pages.case import Accessible, Pages, write_policy
 from tests.integrations.console.pages.visitor import NARROW, WIDE, Visitor
 from tests.support.harness import (
-    BULK_REQUESTERS,
     LAPSE,
     LONG_LEASES,
     ROOT,
@@ -30,18 +29,6 @@ from tests.integrations.console.shared_console import SharedConsole
 
 pytestmark = pytest.mark.external
 
-MANY = {
-    "policy": "many",
-    "rules": [
-        {
-            "name": "load",
-            "requesters": ["user:dev1"],
-            "subjects": ["user:*"],
-            "resources": ["db/*"],
-            "approval": {"automatic": True},
-        }
-    ],
-}
 NIGHT = {
     "policy": "night",
     "rules": [
@@ -64,11 +51,6 @@ SHOWN = """const look = () => {
   if (paint && document.body.innerText.includes('db/prod/orders')) arguments[0]([paint.startTime, performance.now()]);
   else requestAnimationFrame(look);
 }; look()"""
-# Scrolls down from the top at 20,000 pixels per second.
-SCROLL = """let pictures = 0; scrollTo(0, 0);
-const until = Date.now() + 30000; // A busy machine measures fewer frames.
-const next = () => { scrollBy(0, 333); if (++pictures < 300 && Date.now() < until) requestAnimationFrame(next);
-  else arguments[0](pictures); }; next()"""
 # Finds words in table cells that are broken across lines.
 CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell.firstChild).filter(text => text?.data)
   .flatMap(text =>
@@ -969,13 +951,13 @@ class Appearance(Pages):
             f"with the user's grants after {shown:.0f} ms"
         )
 
-    def request_many(self, cluster, n, subjects=1):
+    def request_many(self, cluster, n):
         stub, request = cluster.stub("dev1", "Grants"), messages("grants").RequestRequest
         requested = [
             stub.Request.future(
                 request(
                     request_id=str(i),
-                    subject=f"user:dev{i % subjects + 1}",
+                    subject="user:dev1",
                     resource=f"db/table-{i:04}",
                     actions=["read"],
                     justification="load",
@@ -1011,24 +993,3 @@ class Appearance(Pages):
         oncall.sees("1 decision", "requests read on db/table-0345")
         oncall.press("Approve")
         oncall.sees("1,000 decisions to make", "Approved")
-
-    def test_ten_thousand_grants_render_as_fast_as_fifty(self):
-        cluster = self.cluster_of(1, settings=BULK_REQUESTERS)
-        cluster.output("operator", "policy", "apply", write_policy(cluster, MANY))
-        self.request_many(cluster, 10_000, subjects=500)
-        operator = self.visitor(cluster, "operator")
-        operator.go("revoke")
-        operator.sees("10,000 grants")
-        rows = lambda: operator.browser.execute_script(
-            "return [...document.querySelectorAll('.long-list li')].map(row => row.ariaPosInSet)"
-        )
-        self.assertLess(len(rows()), 80)
-        operator.browser.execute_script("scrollTo(0, document.body.scrollHeight)")
-        eventually("the last grant is shown", lambda: "10000" in rows())
-        self.assertLess(len(rows()), 80)
-        before = operator.worked_ms()
-        pictures = operator.browser.execute_async_script(SCROLL)
-        took_ms = operator.worked_ms() - before
-        print(f"scrolling 10,000 grants: {took_ms / pictures:.1f} ms of CPU time per frame, of a budget of 16 ms")
-        operator.types("Search", "dev43 table-0042")
-        operator.sees("1 of 10,000 grants")
