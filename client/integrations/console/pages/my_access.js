@@ -122,14 +122,21 @@ const Whose = ({ grant }) =>
     ? html`${' '}<${Badge} tone="accent">for ${person(grant.subject)}<//>`
     : grant.requester !== grant.subject && html`${' '}<${Badge}>requested by ${person(grant.requester)}<//>`;
 
-/** Shows the approvers' comments on `grants`. */
+/** Shows both durations of a grant that an approver has shortened. */
+function Shortening({ grant }) {
+  const { approver } = grant.approvals.find(approval => approval.duration_ms === grant.approved_duration_ms) ?? {};
+  return html`<p class="comment"><b>${person(approver)}</b> shortened the ${grant.extends ? 'extension' : 'request'} from ${duration(grant.requested_duration_ms)} to ${duration(grant.approved_duration_ms)}.</p>`;
+}
+
+/** Shows the approvers' comments on `grants`, and both durations of the grants that they have shortened. */
 export function Comments({ grants }) {
   const approvals = grants.flatMap(grant => grant.approvals ?? []).filter(approval => approval.comment);
   const distinct = new Map(approvals.map(approval => [`${approval.approver} ${approval.comment}`, approval]));
-  return [...distinct].map(
+  const comments = [...distinct].map(
     ([key, { approver, comment }]) =>
       html`<p key=${key} class="comment"><b>${person(approver)}:</b> ${shown(comment)}</p>`,
   );
+  return [...grants.map(grant => grant.approved_duration_ms && html`<${Shortening} grant=${grant} />`), ...comments];
 }
 
 /** `locks` is the result of useLocks. */
@@ -164,7 +171,7 @@ export function Access({ grant, earlier, extension, locks }) {
         extension &&
         html`
         <div class="buttons pending-extension">
-          <span class="soft">${duration(extension.deadline_ms - grant.deadline_ms)} extension is waiting for approval</span>
+          <span class="soft">${duration(extension.approved_duration_ms ?? extension.deadline_ms - grant.deadline_ms)} extension is waiting for approval</span>
           <${Button} kind="quiet small" onClick=${() => openDialog(Finish, extension)}>Withdraw<//>
         </div>`
       }

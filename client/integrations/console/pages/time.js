@@ -60,9 +60,11 @@ export function duration(ms) {
   return parts.join(' ') || `${Math.round(ms)} ms`;
 }
 
-/** Returns the requested duration of a grant. A request can have a deadline instead of a duration. */
+/** Returns the duration of a grant, which an approver may have shortened. A request can have a deadline instead of a duration. */
 export const durationMsOf = grant =>
-  grant.duration_ms ?? grant.deadline_ms - Math.max(grant.not_before_ms ?? 0, grant.requested_ms);
+  grant.approved_duration_ms ??
+  grant.duration_ms ??
+  grant.deadline_ms - Math.max(grant.not_before_ms ?? 0, grant.requested_ms);
 
 const UNITS = new Map(
   [

@@ -12,7 +12,7 @@ import { useReviews } from './reviews.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, person, plain, plainPerson, shown } from './text.js';
-import { ago, duration, durationMsOf, moment, now } from './time.js';
+import { ago, duration, durationMsOf, moment, now, parseDuration } from './time.js';
 import {
   Badge,
   Button,
@@ -236,29 +236,41 @@ function reportNotApplied(grant, error) {
 /** Describes the result of an approval, and names the subject. */
 function describeApproved(grant) {
   const subject = plainPerson(grant.subject);
-  if (awaitsLogin(grant)) return `Approved. Access starts when ${subject} logs in for the first time`;
-  if (grant.state === 'PENDING') return `Approved. More approvals are required before ${subject} has access`;
-  if (grant.extends) return `Approved. The access of ${subject} continues until ${moment(grant.deadline_ms)}`;
-  return `Approved. Access starts ${grant.state === 'APPROVED' ? `at ${moment(grant.not_before_ms)}` : 'now'} for ${subject}`;
+  const approved = `Approved${grant.approved_duration_ms ? ` for ${duration(grant.approved_duration_ms)}` : ''}`;
+  if (awaitsLogin(grant)) return `${approved}. Access starts when ${subject} logs in for the first time`;
+  if (grant.state === 'PENDING') return `${approved}. More approvals are required before ${subject} has access`;
+  if (grant.extends) return `${approved}. The access of ${subject} continues until ${moment(grant.deadline_ms)}`;
+  return `${approved}. Access starts ${grant.state === 'APPROVED' ? `at ${moment(grant.not_before_ms)}` : 'now'} for ${subject}`;
 }
 
 /** The Approve and Deny buttons. Enter in the comment field decides nothing, because the comment may explain a denial. */
 export function Decision({ grant, isOver = false }) {
-  const [comment, setComment] = useState('');
-  const decide = async (method, outcomeOf) => {
-    const response = await change(method, { grant_id: grant.id, comment }).catch(error =>
+  const [comment, setComment] = useState(''),
+    [shorter, setShorter] = useState('');
+  const shorterMs = parseDuration(shorter);
+  const decide = async (method, fields, outcomeOf) => {
+    const response = await change(method, { grant_id: grant.id, comment, ...fields }).catch(error =>
       reportNotApplied(grant, error),
     );
     if (response) notify(outcomeOf(response.grant));
   };
-  const approve = useAction(() => decide('Grants/Approve', describeApproved));
-  const deny = useAction(() => decide('Grants/Deny', () => `Denied the request of ${plainPerson(grant.requester)}`));
+  const approve = useAction(() => {
+    if (shorter.trim() && !shorterMs)
+      throw new Error(
+        `Nothing was approved, because "${shorter}" is not a duration. Enter 45m or 1h 30m, for example.`,
+      );
+    return decide('Grants/Approve', shorterMs > 0 && { duration_ms: shorterMs }, describeApproved);
+  });
+  const deny = useAction(() =>
+    decide('Grants/Deny', {}, () => `Denied the request of ${plainPerson(grant.requester)}`),
+  );
   return html`
     <${History} name=${grant.subject} besides=${grant.id} />
     <div class="decision">
       <${Field} label="Comment" placeholder="Comment for the requester" value=${comment} onValue=${setComment} disabled=${isOver} data-key="c" />
+      <${Field} label="Shorten to" placeholder="Shorten to, such as 30m" spellcheck="false" value=${shorter} onValue=${setShorter} disabled=${isOver} data-key="s" />
       <${Button} busy=${deny.busy} onClick=${deny.run} disabled=${isOver} data-key="d">Deny<//>
-      <${Button} kind="primary" busy=${approve.busy} onClick=${approve.run} disabled=${isOver} data-key="a">Approve<//>
+      <${Button} kind="primary" busy=${approve.busy} onClick=${approve.run} disabled=${isOver} data-key="a">Approve${shorterMs > 0 && ` for ${duration(shorterMs)}`}<//>
       <${Failure} error=${approve.error ?? deny.error} />
     </div>`;
 }
