@@ -36,6 +36,8 @@
 #define LIMIT_POLICY 64
 /* Maximum number of labels on one grant. */
 #define LIMIT_LABELS 16
+/* Maximum number of resources in one request. An approver must be able to review them at a glance. */
+#define LIMIT_BUNDLE_MEMBERS 8
 /* Maximum number of approvals of one request. */
 #define LIMIT_APPROVALS 8
 /* Maximum number of source networks to which a grant is bound. */

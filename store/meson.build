@@ -124,6 +124,7 @@ store_sources = [
     'operations/apply_request.c',
     'operations/apply_roles.c',
     'operations/binding.c',
+    'operations/bundles.c',
     'operations/change_sets.c',
     'operations/command_needs.c',
     'operations/command_table.c',

@@ -14,7 +14,7 @@
 #define ID_LEN (GRANT_ID_TEXT_SIZE - 1)
 #define ID_CHARACTERS "0123456789ABCDEFGHJKMNPQRSTVWXYZabcdefghjkmnpqrstvwxyz"
 /* Maximum number of IDs that any command accepts. */
-#define COMMAND_IDS_MAX 4
+#define COMMAND_IDS_MAX (4 + LIMIT_BUNDLE_MEMBERS)
 
 void id_search_add(struct id_search *search, const char *id)
 {
@@ -167,8 +167,9 @@ int cli_resolve_ids_and_run(struct cli *cli)
     static struct resolved_ids ids; /* `cli` keeps pointers to the full ids. */
     struct lapse_error error;
     lapse_result result = lapse_ok();
-    if (cli->n_operands > 0)
-        result = resolve_argument(cli, cli->command->operands, &cli->operands[0], &ids, &error);
+    const bool are_all_ids = cli->n_operands > 0 && strcmp(cli->command->operands, GRANT_ID "...") == 0;
+    for (int i = 0; i < cli->n_operands && (i == 0 || are_all_ids) && lapse_is_ok(result); i++)
+        result = resolve_argument(cli, cli->command->operands, &cli->operands[i], &ids, &error);
     for (int i = 0; i < cli->flags.n_values && lapse_is_ok(result); i++) {
         struct cli_value *value = &cli->flags.values[i];
         if (value->flag->value != NULL)

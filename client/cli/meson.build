@@ -82,6 +82,7 @@ cli_sources = [
     'commands/cmd_denials.c',
     'commands/cmd_eligibility.c',
     'commands/cmd_apply.c',
+    'bundles.c',
     'changes.c',
     'issuers.c',
     'commands/cmd_enforcement.c',

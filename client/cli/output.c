@@ -10,6 +10,7 @@
 #include "base/duration.h"
 #include "base/limits.h"
 #include "base/text.h"
+#include "client/cli/bundles.h"
 #include "client/lib/text/value.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
@@ -315,6 +316,7 @@ void output_grant_view(FILE *out, const struct lapse_grant_view *view)
     /* Only `lapse evidence` can establish that the grant was never used. */
     if (view->grant.activated_ms != 0 && view->grant.times_used == 0 && view->grant.uses == 0)
         output_line(out, "use", "no use on record");
+    bundle_print_members(out, view->members, view->n_members);
 }
 
 /* Returns whether the call has ended a task. A task's first grant may have ended long ago, and may no longer be
@@ -340,8 +342,10 @@ void output_mutation(struct cli *cli, const struct lapse_mutation *done, const c
         output_escaped(cli->out, "%s\n", ends_task(cli, done) ? cli->operands[0] : done->grant.id);
     else if (ends_task(cli, done))
         print_task_ended(cli, done);
-    else
+    else {
         output_grant(cli->out, &done->grant, done->time_ms);
+        bundle_print_members(cli->out, done->members, done->n_members);
+    }
 }
 
 const char *output_outcome(enum lapse_outcome outcome)

@@ -11,6 +11,7 @@
 #include "node/shared/metrics.h"
 #include "node/shared/side_file.h"
 #include "proto/command/levels.h"
+#include "proto/model.h"
 
 #define FILE_NAME "refusals"
 #define FILE_BYTES_MAX                                                                                                 \
@@ -166,7 +167,6 @@ static bool refuses_requests(enum lapse_code code)
 
 static void count_request(struct denials *denials, struct refusal *refusal, const struct grant *terms)
 {
-    metric_add(METRIC_REFUSED_REQUESTS, 1);
     refusal->subject = terms->subject;
     refusal->resource = terms->resource;
     for (uint32_t i = 0; i < terms->n_actions; i++) {
@@ -175,6 +175,19 @@ static void count_request(struct denials *denials, struct refusal *refusal, cons
     }
     if (terms->n_actions == 0) /* An extension uses the actions of its grant. */
         count_refusal(denials, refusal);
+}
+
+/* Counts a refused request for each of its resources, because none of them was granted. */
+static void count_members(struct denials *denials, struct refusal *refusal, struct command_request *request)
+{
+    struct request_items more = {0};
+    count_request(denials, refusal, &request->terms);
+    if (!grant_id_is_zero(request->terms.extends) || !request_items_read(request->more, &more))
+        return;
+    for (uint32_t i = 0; i < more.n_items; i++) {
+        request_item_apply(&more.items[i], &request->terms);
+        count_request(denials, refusal, &request->terms);
+    }
 }
 
 void denials_count_call(struct denials *denials, struct core_call *call)
@@ -192,7 +205,8 @@ void denials_count_call(struct denials *denials, struct core_call *call)
     refusal.reason = slice_str(lapse_code_name(code));
     refusal.message = slice_str(call->error.message);
     if (command.type == COMMAND_REQUEST) {
-        count_request(denials, &refusal, &command.request.terms);
+        metric_add(METRIC_REFUSED_REQUESTS, 1);
+        count_members(denials, &refusal, &command.request);
     } else {
         metric_add(METRIC_REFUSED_CALLS, 1);
         count_refusal(denials, &refusal);

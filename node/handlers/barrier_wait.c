@@ -249,8 +249,11 @@ static lapse_result encode_mutation(struct core_call *call, const struct barrier
     const bool found = store_get(core_call_store(call), call->write.grant, &grant);
     call->write.is_last_use = found && grant.state == GRANT_ACTIVE && grant.max_uses > 0 &&
                               grant.uses == grant.max_uses && grant.revision == call->state.wait.barrier;
-    return PROTO_ENCODE(&call->response, mutation_response, PROTO_POINT(*call), .grant = found ? &grant : NULL,
-                        .replayed = call->write.repeated, .barrier = barrier);
+    const lapse_result result =
+        PROTO_ENCODE(&call->response, mutation_response, PROTO_POINT(*call), .grant = found ? &grant : NULL,
+                     .replayed = call->write.repeated, .barrier = barrier);
+    return found && lapse_is_ok(result) ? grants_append_members(call, &grant, API_FIELD_MUTATION_RESPONSE_MEMBERS)
+                                        : result;
 }
 
 void barrier_wait_on_mutation(struct core_call *call, const struct store_outcome *outcome)

@@ -21,14 +21,31 @@ void handle_audit_open(struct core_call *call)
                      requester.len == 0 ? lapse_ok() : buf_append(&call->response, requester.data, requester.len));
 }
 
+lapse_result grants_append_members(struct core_call *call, const struct grant *grant, uint32_t field)
+{
+    lapse_result result = lapse_ok();
+    if (grant->bundle_size > 0) /* A write has not looked up its caller's roles. */
+        call->roles = core_call_roles(call);
+    for (uint32_t i = 0; i < grant->bundle_size && lapse_is_ok(result); i++) {
+        struct grant member;
+        if (store_get(core_call_store(call), bundle_member_id(grant->bundle_id, i), &member) &&
+            grant_id_compare(member.bundle_id, grant->bundle_id) == 0 && core_call_may_see(call, &member))
+            result = PROTO_ENCODE_ITEM(&call->response, grant, field, &member);
+    }
+    return result;
+}
+
 void handle_get(struct core_call *call)
 {
     char id[GRANT_ID_TEXT_SIZE];
     struct grant grant;
     /* A grant that the caller may not see gets the same response as one that does not exist. */
     if (store_get(core_call_store(call), call->state.get, &grant) && core_call_may_see(call, &grant)) {
-        core_call_finish(call, PROTO_ENCODE(&call->response, get_response, PROTO_POINT(*call), .grant = &grant,
-                                            .extended_by = store_extension(core_call_store(call), call->state.get)));
+        lapse_result result = PROTO_ENCODE(&call->response, get_response, PROTO_POINT(*call), .grant = &grant,
+                                           .extended_by = store_extension(core_call_store(call), call->state.get));
+        if (lapse_is_ok(result))
+            result = grants_append_members(call, &grant, API_FIELD_GET_RESPONSE_MEMBERS);
+        core_call_finish(call, result);
         return;
     }
     grant_id_format(call->state.get, id);

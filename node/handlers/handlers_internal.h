@@ -54,6 +54,10 @@ core_step handle_watch_open, handle_guard_open, handle_second_stream_open, handl
 core_step handle_upgrade;
 void handle_log_in_written(struct core_call *call, const struct store_outcome *outcome);
 
+/* grants.c: appends the members of the grant's bundle that the caller may read to the response, as the repeated field
+ * `field`. Fails with RESOURCE_EXHAUSTED if the response is full. */
+lapse_result grants_append_members(struct core_call *call, const struct grant *grant, uint32_t field) LAPSE_MUST_USE;
+
 /* remaining_access.c: appends GetBarrierResponse.remaining. Fails with RESOURCE_EXHAUSTED if the response is full. */
 lapse_result remaining_access_append(struct core_call *call, const struct barrier *barrier) LAPSE_MUST_USE;
 

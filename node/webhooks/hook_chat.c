@@ -155,7 +155,10 @@ bool hook_digest_add(struct hook_digest *digest, const struct hook_options *hook
     struct hook_note note;
     if (!hook_event_read(event, &read))
         return false;
-    bool has_note = hook_note_write(&read, hook->console, &note);
+    bool is_merged = false;
+    for (uint32_t i = 0; i < digest->n_notes && !is_merged; i++)
+        is_merged = hook_note_merge(&digest->notes[i], &read, hook->console);
+    bool has_note = !is_merged && hook_note_write(&read, hook->console, &note);
     hook_event_free(&read);
     if (!has_note)
         return true;

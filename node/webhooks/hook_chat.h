@@ -34,7 +34,7 @@ struct hook_digest {
 };
 
 /* Adds an encoded lapse.v1.Event. Returns false if it is malformed. An event that is not reported in chats leaves the
- * digest unchanged. */
+ * digest unchanged. The events of one step of a bundle share a note, and count as one event. */
 bool hook_digest_add(struct hook_digest *digest, const struct hook_options *hook, struct slice event);
 /* Clears and fills `headers` and `body`, like hook_body_make. If the description of an event does not fit, it is
  * removed from the digest and the event is only counted. */

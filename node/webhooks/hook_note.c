@@ -188,7 +188,6 @@ static void add_approvers(struct hook_note *note, const json_t *grant)
     const json_t *steps = json_object_get(grant, "steps"), *step;
     int64_t there = (int64_t)json_array_size(json_object_get(grant, "approvals"));
     size_t i;
-    begin_line(note, "Who can approve");
     json_array_foreach (steps, i, step) {
         int64_t count = hook_number(step, "count");
         char text[32];
@@ -310,6 +309,57 @@ static bool is_one_of_many(const struct hook_event *event)
     return barrier > 0 && barrier < hook_number(event->value, "revision");
 }
 
+/* Adds a line for each member of a bundle after the first, which the note's sentence names. */
+static void add_members(struct hook_note *note, const struct hook_event *event)
+{
+    for (size_t i = 1; i < json_array_size(note->members); i++) {
+        const json_t *grant = json_array_get(note->members, i);
+        begin_line(note, "And");
+        add_access(note, grant);
+        if (event->type == STORE_EVENT_APPROVED || event->type == STORE_EVENT_REQUESTED)
+            add_duration(note, " for ", length_of(event, grant));
+        if (event->type == STORE_EVENT_APPROVED)
+            add_duration(note, " instead of ", hook_number(grant, "requested_duration_ms"));
+        add_extension(note, grant);
+    }
+}
+
+static bool have_same_approvers(const json_t *a, const json_t *b)
+{
+    const json_t *steps = json_object_get(a, "steps"), *other_steps = json_object_get(b, "steps");
+    return (steps == other_steps || json_equal(steps, other_steps)) &&
+           count_missing_approvals(a) == count_missing_approvals(b) &&
+           strcmp(hook_text(a, "manual_approval_reason"), hook_text(b, "manual_approval_reason")) == 0;
+}
+
+/* Adds the approvers once, or for each member of a bundle if they differ. */
+static void add_all_approvers(struct hook_note *note, const json_t *first)
+{
+    bool differ = false;
+    for (size_t i = 1; i < json_array_size(note->members); i++)
+        differ = differ || !have_same_approvers(first, json_array_get(note->members, i));
+    for (size_t i = 0; i < (differ ? json_array_size(note->members) : 1); i++) {
+        const json_t *grant = differ ? json_array_get(note->members, i) : first;
+        add_fact(note, "Held", hook_text(grant, "manual_approval_reason"));
+        begin_line(note, "Who can approve");
+        if (differ) {
+            add_identifier(note, hook_text(grant, "resource"));
+            add_words(note, " needs ");
+        }
+        add_approvers(note, grant);
+    }
+}
+
+/* Adds a command with the IDs of exactly the members that the note shows. */
+static void add_members_command(struct hook_note *note, const char *command)
+{
+    char text[URL_SIZE] = "";
+    cstr_append(text, sizeof text, "lapse %s", command);
+    for (size_t i = 0; i < json_array_size(note->members); i++)
+        cstr_append(text, sizeof text, " %s", SHELL_WORD(hook_text(json_array_get(note->members, i), "id"), "NAME"));
+    add_identifier(note, text);
+}
+
 static bool write_grant(struct hook_note *note, const struct hook_event *event, const char *console)
 {
     const json_t *grant = json_object_get(event->value, "grant");
@@ -321,15 +371,22 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
         return false;
     add_sentence(note, event, grant);
     add_extension(note, grant);
+    add_members(note, event);
     add_fact(note, "Why",
              *hook_text(grant, "reason") != '\0' ? hook_text(grant, "reason") : hook_text(grant, "justification"));
     bool has_actor = *hook_text(event->value, "actor") != '\0';
     add_fact(note, "Comment", event->type == STORE_EVENT_APPROVED && has_actor ? last_comment(grant) : "");
     add_fact(note, "Ticket", hook_text(grant, "ticket"));
     add_name(note, "Responsible", hook_text(grant, "responsible"));
-    add_fact(note, "Held", needs_decision ? hook_text(grant, "manual_approval_reason") : "");
     if (needs_decision)
-        add_approvers(note, grant);
+        add_all_approvers(note, grant);
+    if (needs_decision && *console == '\0' && json_array_size(note->members) > 1) {
+        begin_line(note, "Decide");
+        add_members_command(note, "approve");
+        add_words(note, " or ");
+        add_members_command(note, "deny");
+        return true;
+    }
     add_link(note, console, "request", id, needs_decision ? "Decide" : "More", needs_decision ? "approve" : "get",
              needs_decision ? "deny" : NULL);
     return true;
@@ -532,14 +589,53 @@ bool hook_note_write(const struct hook_event *event, const char *console, struct
         hook_note_free(&written);
         return false;
     }
+    json_t *grant = json_object_get(event->value, "grant");
+    if (*hook_text(grant, "bundle_id") != '\0' && wordings[event->type].did != NULL) {
+        written.event = *event;
+        json_incref(event->value);
+        written.members = json_pack("[O]", grant);
+    }
     *note = written;
+    return true;
+}
+
+static void clear_runs(struct hook_note *note)
+{
+    for (size_t i = 0; i < note->n; i++)
+        free(note->runs[i].text);
+    note->n = 0;
+}
+
+/* Returns whether the sentence, the reason and the next step of the first event are also true of the second. */
+static bool is_same_step(const struct hook_event *a, const struct hook_event *b)
+{
+    const json_t *first = json_object_get(a->value, "grant"), *second = json_object_get(b->value, "grant");
+    const bool is_decision = a->type == STORE_EVENT_REQUESTED || a->type == STORE_EVENT_APPROVED;
+    return a->type == b->type && a->time_ms == b->time_ms && !is_one_of_many(b) &&
+           strcmp(hook_text(first, "bundle_id"), hook_text(second, "bundle_id")) == 0 &&
+           strcmp(hook_text(first, "id"), hook_text(second, "id")) != 0 &&
+           strcmp(hook_text(a->value, "actor"), hook_text(b->value, "actor")) == 0 &&
+           strcmp(hook_text(first, "reason"), hook_text(second, "reason")) == 0 &&
+           (!is_decision ||
+            (is_automatic(first) == is_automatic(second) && is_undecided(first) == is_undecided(second)));
+}
+
+bool hook_note_merge(struct hook_note *note, const struct hook_event *event, const char *console)
+{
+    if (note->members == NULL || json_array_size(note->members) == LIMIT_BUNDLE_MEMBERS ||
+        !is_same_step(&note->event, event))
+        return false;
+    json_array_append(note->members, json_object_get(event->value, "grant"));
+    clear_runs(note);
+    CHECK(write_any(note, &note->event, console));
     return true;
 }
 
 void hook_note_free(struct hook_note *note)
 {
-    for (size_t i = 0; i < note->n; i++)
-        free(note->runs[i].text);
+    clear_runs(note);
+    hook_event_free(&note->event);
+    json_decref(note->members);
     free(note->runs);
     *note = (struct hook_note){0};
 }

@@ -34,11 +34,17 @@ struct hook_note {
     struct hook_run *runs;
     size_t n, capacity;
     enum store_event_type type;
+    /* For an event about a member of a bundle: that event, and an array of the grants that the note describes. */
+    struct hook_event event;
+    json_t *members;
 };
 
 /* Writes the note for an event. `console` is the console's address without a trailing slash, or empty. Returns false,
  * without a note, if the event is not reported in chats. */
 bool hook_note_write(const struct hook_event *event, const char *console, struct hook_note *note);
+/* Adds `event` to the note if it reports the same step of another member of the note's bundle. Returns whether it
+ * did. */
+bool hook_note_merge(struct hook_note *note, const struct hook_event *event, const char *console);
 /* Accepts a zeroed struct. */
 void hook_note_free(struct hook_note *note);
 

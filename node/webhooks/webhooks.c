@@ -368,8 +368,11 @@ static void add_to_digest(struct hook *hook, const struct hook_record *record)
 static bool deliver_digest(struct hook *hook)
 {
     struct hook_record record;
+    /* A message ends with the last event of a command, so that it never shows only a part of a bundle. */
+    if (hook->gather_until_revision != 0 && hook->batch_revision > hook->gather_until_revision)
+        hook->batch_revision = hook->gather_until_revision;
     while (next_record(hook, &record))
-        if (is_wanted(hook, &record))
+        if (record.revision <= hook->batch_revision && is_wanted(hook, &record))
             add_to_digest(hook, &record);
     if (hook->digest.n == 0)
         return false;

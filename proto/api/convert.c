@@ -5,7 +5,9 @@
 #include <stdlib.h>
 
 #include "base/arrays.h"
+#include "base/check.h"
 #include "proto/command/event.h"
+#include "proto/model.h"
 
 /* --- IDs, bindings and filters ------------------------------------------------------------------------------------ */
 
@@ -63,15 +65,41 @@ static int compare_label_keys(const void *a, const void *b)
     return slice_compare(((const struct grant_label *)a)->key, ((const struct grant_label *)b)->key);
 }
 
-static void borrow_actions(const lapse_v1_RequestRequest *message, struct grant *terms)
+/* Stores the sorted, unique actions in `unique`, and returns their number. */
+static uint32_t borrow_actions(const char (*actions)[LIMIT_ACTION + 1], pb_size_t count, struct slice *unique)
 {
     struct slice sorted[LIMIT_ACTIONS];
-    for (pb_size_t i = 0; i < message->actions_count; i++)
-        sorted[i] = slice_str(message->actions[i]);
-    qsort(sorted, message->actions_count, sizeof sorted[0], compare_slices);
-    for (pb_size_t i = 0; i < message->actions_count; i++)
+    uint32_t n = 0;
+    for (pb_size_t i = 0; i < count; i++)
+        sorted[i] = slice_str(actions[i]);
+    qsort(sorted, count, sizeof sorted[0], compare_slices);
+    for (pb_size_t i = 0; i < count; i++)
         if (i == 0 || !slice_equal(sorted[i], sorted[i - 1]))
-            terms->actions[terms->n_actions++] = sorted[i];
+            unique[n++] = sorted[i];
+    return n;
+}
+
+lapse_result proto_request_encode_more(const lapse_v1_RequestRequest *message, struct buf *out,
+                                       struct lapse_error *error)
+{
+    _Static_assert(ARRAY_LEN(message->more) == LIMIT_BUNDLE_MEMBERS - 1, "grants.options must match the limit");
+    struct wire_writer writer = wire_writer(out);
+    for (pb_size_t i = 0; i < message->more_count; i++) {
+        const lapse_v1_RequestItem *from = &message->more[i];
+        struct request_item item = {.resource = slice_str(from->resource)};
+        lapse_result result = borrow_id(from->extends, "more.extends", &item.extends, error);
+        if (!lapse_is_ok(result))
+            return result;
+        if (item.resource.len == 0 && grant_id_is_zero(item.extends))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "resource %u is missing; specify it or remove the item",
+                              i + 2u);
+        item.n_actions = from->actions_count > 0
+                             ? borrow_actions(from->actions, from->actions_count, item.actions)
+                             : borrow_actions(message->actions, message->actions_count, item.actions);
+        request_item_put(&writer, DISK_REQUEST_ITEMS_ITEMS, &item);
+    }
+    CHECK(!writer.failed);
+    return lapse_ok();
 }
 
 lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct command *command,
@@ -108,7 +136,7 @@ lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct
     terms->policy = slice_str(message->policy);
     terms->responsible = slice_str(message->responsible);
     terms->break_glass = message->break_glass;
-    borrow_actions(message, terms);
+    terms->n_actions = borrow_actions(message->actions, message->actions_count, terms->actions);
     terms->n_labels = message->labels_count;
     for (uint32_t i = 0; i < message->labels_count; i++)
         terms->labels[i] = (struct grant_label){slice_str(message->labels[i].key), slice_str(message->labels[i].value)};

@@ -16,6 +16,11 @@ lapse_result proto_filter_borrow(const lapse_v1_Filter *message, struct store_fi
 lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct command *command,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Appends the further members of a request to `out`, encoded for RequestCommand.more. `out` must allow
+ * LIMIT_COMMAND_BYTES. Returns INVALID_ARGUMENT for an empty item or a malformed ID. */
+lapse_result proto_request_encode_more(const lapse_v1_RequestRequest *message, struct buf *out,
+                                       struct lapse_error *error) LAPSE_MUST_USE;
+
 /* Converts the names of roles to a bit set. Returns INVALID_ARGUMENT and quotes the name if a role is unknown. */
 lapse_result proto_roles_borrow(const lapse_v1_RoleBinding *message, uint32_t *roles,
                                 struct lapse_error *error) LAPSE_MUST_USE;

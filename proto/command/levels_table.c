@@ -39,6 +39,16 @@ const struct level_field level_fields[] = {
     {&layout_disk_approve_command, DISK_APPROVE_COMMAND_DURATION_MS, LEVEL_SEVENTH},
     {&layout_login, FIELD_LOGIN_ORIGIN, LEVEL_SEVENTH},
     {&layout_grant_use, FIELD_GRANT_USE_COUNTING, LEVEL_SEVENTH},
+    {&layout_disk_request_command, DISK_REQUEST_COMMAND_MORE, LEVEL_SEVENTH},
+    {&layout_disk_request_items, DISK_REQUEST_ITEMS_ITEMS, LEVEL_SEVENTH},
+    {&layout_disk_request_item, DISK_REQUEST_ITEM_RESOURCE, LEVEL_SEVENTH},
+    {&layout_disk_request_item, DISK_REQUEST_ITEM_ACTIONS, LEVEL_SEVENTH},
+    {&layout_disk_request_item, DISK_REQUEST_ITEM_EXTENDS, LEVEL_SEVENTH},
+    {&layout_disk_approve_command, DISK_APPROVE_COMMAND_MORE_GRANTS, LEVEL_SEVENTH},
+    {&layout_disk_deny_command, DISK_DENY_COMMAND_MORE_GRANTS, LEVEL_SEVENTH},
+    {&layout_disk_complete_command, DISK_COMPLETE_COMMAND_MORE_GRANTS, LEVEL_SEVENTH},
+    {&layout_disk_grant_terms, DISK_GRANT_TERMS_BUNDLE_ID, LEVEL_SEVENTH},
+    {&layout_disk_grant_terms, DISK_GRANT_TERMS_BUNDLE_SIZE, LEVEL_SEVENTH},
     {NULL, 0, 0},
 };
 

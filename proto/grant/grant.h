@@ -165,6 +165,9 @@ struct grant {
     /* The grant that this one extends, or zero, and when the first grant of that series became active. */
     struct grant_id extends;
     int64_t access_started_ms;
+    /* The first member and the size of the grant's bundle (proto/grant/bundle.h), or zero. */
+    struct grant_id bundle_id;
+    uint32_t bundle_size;
     struct slice token_sha256; /* 32 bytes, or empty. */
     /* The key and the expiry of the login that obtained the token; empty and 0 if no login did. */
     struct slice token_login_key;

@@ -43,7 +43,8 @@ static bool count_pending(struct subject_search *search, uint32_t slot)
 
 lapse_result waiting_check_capacity(struct apply *apply, struct slice subject)
 {
-    struct waiting_count count = {.apply = apply};
+    const uint32_t planned = apply_planned_pending(apply);
+    struct waiting_count count = {.apply = apply, .n = planned, .own = planned};
     subject_index_search(apply->store,
                          &(struct subject_search){
                              .subject = subject, .criterion = SUBJECT_PENDING, .visit = count_pending, .arg = &count});

@@ -28,7 +28,7 @@ static void count_usage(void *arg, const struct policy_request *request, const s
                         const struct policy_rule *rule, struct policy_usage *usage)
 {
     const struct lookup_context *context = arg;
-    policy_usage_count(context->apply->store, request, policy, rule, usage);
+    policy_usage_count(context->apply, request, policy, rule, usage);
 }
 
 /* Appends the patterns, separated by spaces, to a buffer that has capacity for all patterns of a rule. */

@@ -105,6 +105,16 @@ static const char *check_steps(const struct grant *grant)
     return is_valid ? NULL : "a grant has an inconsistent history";
 }
 
+static bool has_valid_bundle(const struct grant *grant)
+{
+    if (grant_id_is_zero(grant->bundle_id))
+        return grant->bundle_size == 0;
+    const uint32_t position = bundle_position(grant->bundle_id, grant->id);
+    return grant->bundle_size > 1 && position < grant->bundle_size && !grant->break_glass &&
+           grant_id_is_zero(grant->task_id) &&
+           grant_id_compare(bundle_member_id(grant->bundle_id, position), grant->id) == 0;
+}
+
 static bool has_valid_token(const struct grant *grant)
 {
     if (grant->token_until_ms == 0)
@@ -117,7 +127,8 @@ static bool has_valid_token(const struct grant *grant)
 const char *snapshot_grant_decode(struct slice bytes, struct grant *grant)
 {
     memset(grant, 0, sizeof *grant);
-    if (!disk_grant_read(bytes, grant) || grant_id_is_zero(grant->id) || grant->state == 0 || !has_valid_token(grant))
+    if (!disk_grant_read(bytes, grant) || grant_id_is_zero(grant->id) || grant->state == 0 || !has_valid_token(grant) ||
+        !has_valid_bundle(grant))
         return "invalid grant";
     const char *reason = check_strings(grant);
     if (reason == NULL)

@@ -32,7 +32,9 @@ def describe_command(name):
     if re.search(r"^(Stable|Changeable): ", text, re.MULTILINE)[1] == "Changeable":
         return None
     operands = re.search(f"^Usage: lapse {name}(.*)", text, re.MULTILINE)[1].replace("[FLAGS]", "").strip()
-    return list_flags(text) + [f"operands {operands}"] * bool(operands)
+    # A command that accepts several IDs also accepts one.
+    forms = [operands.removesuffix("..."), operands] if operands.endswith("-ID...") else [operands] * bool(operands)
+    return list_flags(text) + [f"operands {form}" for form in forms]
 
 
 def describe_commands():

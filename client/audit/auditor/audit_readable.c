@@ -24,6 +24,8 @@ static const struct addition {
     {"lapse.v1.Exposure", "presenters"},
     {"lapse.v1.ExposureKind", "EXPOSURE_OBSERVED"},
     {"lapse.v1.Grant", "approved_duration_ms"},
+    {"lapse.v1.Grant", "bundle_id"},
+    {"lapse.v1.Grant", "bundle_size"},
     {"lapse.v1.Grant", "requested_duration_ms"},
     {"lapse.v1.GrantUse", "counting"},
     {"lapse.v1.Issuer", "authorization_parameters"},

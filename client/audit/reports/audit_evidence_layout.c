@@ -58,6 +58,7 @@ static void add_request(struct layout *layout, const json_t *grant)
                                                 {"Networks", "binding.networks", field_list},
                                                 {"Derived from", "parent"},
                                                 {"Extends", "extends"},
+                                                {"Bundle", "bundle_id"},
                                                 {"Break-glass", "break_glass", field_flag},
                                                 {0}};
     layout_add(layout, BLOCK_SECTION, "Request");

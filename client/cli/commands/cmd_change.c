@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "client/cli/bundles.h"
 #include "client/cli/cli.h"
 #include "client/cli/command.h"
 #include "client/cli/offers.h"
@@ -28,8 +29,9 @@ static int report_mutation(struct cli *cli, lapse_result result, struct lapse_mu
 /* --- request ------------------------------------------------------------------------------------------------------ */
 
 struct request_lists {
-    char **actions, **networks, **label_strings;
-    size_t n_actions, n_networks, n_label_strings;
+    struct bundle_items members;
+    char **networks, **label_strings;
+    size_t n_networks, n_label_strings;
     struct lapse_label *labels;
     uint8_t thumbprint[32];
 };
@@ -60,9 +62,11 @@ static void request_fill(struct cli *cli, const struct request_lists *lists, str
 {
     *args = (struct lapse_request_args){.request_id = cli_text(cli, "request-id"),
                                         .subject = cli_text(cli, "subject"),
-                                        .resource = cli_text(cli, "resource"),
-                                        .actions = (const char *const *)lists->actions,
-                                        .n_actions = lists->n_actions,
+                                        .resource = lists->members.items[0].resource,
+                                        .actions = lists->members.items[0].actions,
+                                        .n_actions = lists->members.items[0].n_actions,
+                                        .more = &lists->members.items[1],
+                                        .n_more = lists->members.n - 1,
                                         .justification = cli_text(cli, "reason"),
                                         .duration_ms = cli_number(cli, "duration"),
                                         .deadline_ms = cli_number(cli, "deadline"),
@@ -89,14 +93,13 @@ static int request_check(struct cli *cli, struct request_lists *lists)
     const char *thumbprint = cli_text(cli, "bind-certificate-sha256");
     if (cli_given(cli, "duration") == cli_given(cli, "deadline"))
         return cli_usage_error(cli, "specify either --duration DURATION or --deadline TIME");
-    lists->n_actions = cli_list(cli, "action", &lists->actions);
     lists->n_networks = cli_list(cli, "bind-network", &lists->networks);
     lists->n_label_strings = cli_list(cli, "label", &lists->label_strings);
     if (!labels_split(lists))
         return cli_usage_error(cli, "a label must have the form KEY=VALUE");
     if (thumbprint != NULL && !certificate_parse_thumbprint(slice_str(thumbprint), lists->thumbprint))
         return cli_usage_error(cli, "--bind-certificate-sha256 must be 64 hex digits");
-    return CLI_OK;
+    return bundle_items_parse(cli, &lists->members);
 }
 
 /* Returns whether the grant is active, has ended, or is approved with a later start. */
@@ -106,27 +109,62 @@ static bool is_settled(const struct lapse_grant *grant, int64_t now_ms)
            (grant->state == LAPSE_STATE_APPROVED && grant->not_before_ms > now_ms);
 }
 
-/* Waits for the decision, and updates `done`. Returns an exit code. */
+/* Returns the grants that a request has created, and sets `*n` to their number. */
+static const struct lapse_grant *requested_grants(const struct lapse_mutation *done, size_t *n)
+{
+    *n = done->n_members > 0 ? done->n_members : 1;
+    return done->n_members > 0 ? done->members : &done->grant;
+}
+
+static bool are_all_settled(const struct lapse_mutation *done)
+{
+    size_t n;
+    const struct lapse_grant *grants = requested_grants(done, &n);
+    for (size_t i = 0; i < n; i++)
+        if (!is_settled(&grants[i], done->time_ms))
+            return false;
+    return true;
+}
+
+/* Replaces the grants of `done` with those of `view`, and frees the rest of `view`. */
+static void update_mutation(struct lapse_mutation *done, struct lapse_grant_view *view)
+{
+    struct lapse_grant_view outdated = *view;
+    outdated.grant = done->grant;
+    outdated.members = done->members;
+    outdated.n_members = done->n_members;
+    done->grant = view->grant;
+    done->members = view->members;
+    done->n_members = view->n_members;
+    done->time_ms = view->time_ms;
+    done->epoch = view->epoch;
+    done->revision = view->grant.revision;
+    for (size_t i = 0; i < done->n_members; i++)
+        done->revision = done->members[i].revision > done->revision ? done->members[i].revision : done->revision;
+    lapse_grant_view_free(&outdated);
+}
+
+/* Waits for the decisions on all grants of the request, and updates `done`. Returns an exit code. */
 static int wait_until_settled(struct cli *cli, struct lapse_mutation *done)
 {
     struct lapse_grant_view view;
     struct lapse_error error;
     if (cli_output(cli) == CLI_TABLE)
         output_escaped(stderr, "Waiting for a decision on request %s.\n", done->grant.id);
-    while (!is_settled(&done->grant, done->time_ms)) {
+    while (!are_all_settled(done)) {
         nanosleep(&(struct timespec){0, WAIT_POLL_MS * 1000000L}, NULL);
         struct lapse_get_args args = {done->grant.id};
         if (!lapse_is_ok(lapse_get(cli->client, &args, cli->timeout_ms, &view, &error)))
             return cli_fail(&error);
-        lapse_grant_free(&done->grant);
-        done->grant = view.grant;
-        done->time_ms = view.time_ms;
-        done->epoch = view.epoch;
-        done->revision = view.grant.revision;
+        update_mutation(done, &view);
     }
-    if (done->grant.state == LAPSE_STATE_DENIED)
-        return CLI_DENIED;
-    return lapse_grant_state_is_terminal(done->grant.state) ? CLI_CONFLICT : CLI_OK;
+    size_t n;
+    int code = CLI_OK;
+    const struct lapse_grant *grants = requested_grants(done, &n);
+    for (size_t i = 0; i < n && code != CLI_DENIED; i++)
+        if (lapse_grant_state_is_terminal(grants[i].state))
+            code = grants[i].state == LAPSE_STATE_DENIED ? CLI_DENIED : CLI_CONFLICT;
+    return code;
 }
 
 static int request_send(struct cli *cli, const struct lapse_request_args *args)
@@ -138,9 +176,15 @@ static int request_send(struct cli *cli, const struct lapse_request_args *args)
         return cli_fail(&error);
     /* Copy the request ID, because later calls replace it. */
     (void)snprintf(request_id, sizeof request_id, "%s", cli_request_id());
-    offers_warn_if_uncovered(cli, &done.grant);
+    size_t n;
+    const struct lapse_grant *grants = requested_grants(&done, &n);
+    for (size_t i = 0; i < n; i++)
+        offers_warn_if_uncovered(cli, &grants[i]);
     int code = cli_given(cli, "wait") ? wait_until_settled(cli, &done) : CLI_OK;
-    output_mutation(cli, &done, request_id);
+    if (cli_output(cli) != CLI_ID || done.n_members == 0)
+        output_mutation(cli, &done, request_id);
+    for (size_t i = 0; i < done.n_members && cli_output(cli) == CLI_ID; i++)
+        output_escaped(cli->out, "%s\n", done.members[i].id);
     lapse_mutation_free(&done);
     return code;
 }
@@ -154,17 +198,31 @@ static int cmd_request(struct cli *cli)
         request_fill(cli, &lists, &args);
         /* Skip the check that the access is offered if --request-id is given, because a retry must return the first
          * outcome regardless of later changes. */
-        if (args.request_id == NULL)
-            code = offers_check(cli, &(struct lapse_find_offer_args){args.resource, args.actions, args.n_actions});
+        for (size_t i = 0; i < lists.members.n && args.request_id == NULL && code == CLI_OK; i++) {
+            const struct lapse_request_item *item = &lists.members.items[i];
+            code = offers_check(cli, &(struct lapse_find_offer_args){item->resource, item->actions, item->n_actions});
+        }
     }
     if (code == CLI_OK) {
         code = request_send(cli, &args);
     }
-    cli_list_free(lists.actions, lists.n_actions);
+    bundle_items_free(&lists.members);
     cli_list_free(lists.networks, lists.n_networks);
     cli_list_free(lists.label_strings, lists.n_label_strings);
     free(lists.labels);
     return code;
+}
+
+/* Selects the members for a command that does not depend on reading its grant. If the caller may not read the grant,
+ * the command's own call reports the cause. Returns an exit code. */
+static int select_members(struct cli *cli, bool only_active, struct bundle_ids *selected)
+{
+    struct lapse_error error;
+    const lapse_result result = bundle_ids_select(cli, only_active, selected, &error);
+    return lapse_is_ok(result) || error.code == LAPSE_NOT_FOUND || error.code == LAPSE_PERMISSION_DENIED ||
+                   error.code == LAPSE_INVALID_ARGUMENT
+               ? CLI_OK
+               : cli_fail(&error);
 }
 
 static int cmd_extend(struct cli *cli)
@@ -177,26 +235,51 @@ static int cmd_extend(struct cli *cli)
     read_attribute_flags(cli, &args);
     if (cli_given(cli, "duration") && cli_given(cli, "deadline"))
         return cli_usage_error(cli, "specify either --duration DURATION or --deadline TIME");
-    return request_send(cli, &args);
+    struct bundle_ids selected;
+    struct lapse_request_item more[LIMIT_BUNDLE_MEMBERS];
+    int code = select_members(cli, true, &selected);
+    for (size_t i = 1; i < selected.n; i++)
+        more[args.n_more++] = (struct lapse_request_item){.extends = selected.ids[i]};
+    args.more = more;
+    if (code == CLI_OK)
+        code = request_send(cli, &args);
+    lapse_grant_view_free(&selected.view);
+    return code;
 }
 
 /* --- approve, deny, drop, use ------------------------------------------------------------------------------------- */
 
-/* Runs `lapse approve` and `lapse deny`. */
-static int cmd_decide(struct cli *cli)
+/* Approves exactly the operands, so that the approver never grants access to a member without having seen it. */
+static int cmd_approve(struct cli *cli)
 {
-    struct lapse_decision_args args = {cli_text(cli, "request-id"), cli->operands[0], cli_text(cli, "reason")};
+    const struct lapse_decision_args args = {.request_id = cli_text(cli, "request-id"),
+                                             .grant_id = cli->operands[0],
+                                             .comment = cli_text(cli, "reason"),
+                                             .more_grant_ids = &cli->operands[1],
+                                             .n_more_grant_ids = (size_t)cli->n_operands - 1,
+                                             .duration_ms = cli_number(cli, "duration")};
     struct lapse_mutation done;
     struct lapse_error error;
-    if (cli->command == &command_approve && cli_given(cli, "duration")) {
-        args.duration_ms = cli_number(cli, "duration");
-        if (args.duration_ms == 0)
-            return cli_usage_error(cli, "--duration must be longer than 0; to allow no access, use `lapse deny`");
-    }
-    lapse_result result = cli->command == &command_approve
-                              ? lapse_approve(cli->client, &args, cli->timeout_ms, &done, &error)
-                              : lapse_deny(cli->client, &args, cli->timeout_ms, &done, &error);
-    return report_mutation(cli, result, &done, &error);
+    if (cli_given(cli, "duration") && args.duration_ms == 0)
+        return cli_usage_error(cli, "--duration must be longer than 0; to allow no access, use `lapse deny`");
+    return report_mutation(cli, lapse_approve(cli->client, &args, cli->timeout_ms, &done, &error), &done, &error);
+}
+
+static int cmd_deny(struct cli *cli)
+{
+    struct bundle_ids selected;
+    struct lapse_mutation done;
+    struct lapse_error error;
+    int code = select_members(cli, false, &selected);
+    const struct lapse_decision_args args = {.request_id = cli_text(cli, "request-id"),
+                                             .grant_id = selected.ids[0],
+                                             .comment = cli_text(cli, "reason"),
+                                             .more_grant_ids = &selected.ids[1],
+                                             .n_more_grant_ids = selected.n - 1};
+    if (code == CLI_OK)
+        code = report_mutation(cli, lapse_deny(cli->client, &args, cli->timeout_ms, &done, &error), &done, &error);
+    lapse_grant_view_free(&selected.view);
+    return code;
 }
 
 /* Gives up a grant that the caller may not read, such as the grant of a locked user. Its state is unknown, so both
@@ -210,25 +293,31 @@ static lapse_result drop_unreadable(struct cli *cli, const struct lapse_end_args
     return lapse_cancel(cli->client, args, cli->timeout_ms, done, error);
 }
 
-/* Cancels a grant that has not begun, or completes an active grant. */
+/* Cancels a grant that has not begun, or completes an active grant. For several members, Complete does both. */
 static int cmd_drop(struct cli *cli)
 {
-    const struct lapse_end_args args = {
-        .request_id = cli_text(cli, "request-id"), .grant_id = cli->operands[0], .reason = cli_text(cli, "reason")};
+    struct bundle_ids selected;
     struct lapse_mutation done;
     struct lapse_error error;
-    struct lapse_grant_view view;
-    if (!lapse_is_ok(lapse_get(cli->client, &(struct lapse_get_args){args.grant_id}, cli->timeout_ms, &view, &error)))
-        return error.code == LAPSE_PERMISSION_DENIED
-                   ? report_mutation(cli, drop_unreadable(cli, &args, &done, &error), &done, &error)
-                   : cli_fail(&error);
-    const enum lapse_grant_state state = view.grant.state;
+    lapse_result result = bundle_ids_select(cli, false, &selected, &error);
+    const struct lapse_end_args args = {.request_id = cli_text(cli, "request-id"),
+                                        .grant_id = selected.ids[0],
+                                        .reason = cli_text(cli, "reason"),
+                                        .more_grant_ids = &selected.ids[1],
+                                        .n_more_grant_ids = selected.n - 1};
+    const enum lapse_grant_state state = selected.view.grant.state;
     /* CANCELLED is included because a retry with the same --request-id must send the same call. */
     const bool cancels =
         state == LAPSE_STATE_PENDING || state == LAPSE_STATE_APPROVED || state == LAPSE_STATE_CANCELLED;
-    lapse_grant_view_free(&view);
-    lapse_result result = cancels ? lapse_cancel(cli->client, &args, cli->timeout_ms, &done, &error)
-                                  : lapse_complete(cli->client, &args, cli->timeout_ms, &done, &error);
+    if (!lapse_is_ok(result) && result.code != LAPSE_PERMISSION_DENIED)
+        return cli_fail(&error);
+    if (selected.n == 1 && !lapse_is_ok(result))
+        result = drop_unreadable(cli, &args, &done, &error);
+    else if (selected.n == 1 && cancels)
+        result = lapse_cancel(cli->client, &args, cli->timeout_ms, &done, &error);
+    else
+        result = lapse_complete(cli->client, &args, cli->timeout_ms, &done, &error);
+    lapse_grant_view_free(&selected.view);
     return report_mutation(cli, result, &done, &error);
 }
 
@@ -252,16 +341,17 @@ static const struct cli_flag request_flags[] = {
     {
         .name = "resource",
         .value = "RESOURCE",
-        .kind = CLI_TEXT,
+        .kind = CLI_LIST,
         .required = true,
-        .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*",
+        .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*; may be repeated",
     },
     {
         .name = "action",
         .value = "ACTION,...",
         .kind = CLI_LIST,
         .required = true,
-        .help = "the actions, for example read,write",
+        .help = "the actions, for example read,write; repeat it after each resource if the resources need different "
+                "actions",
     },
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why you need the access"},
     {
@@ -360,6 +450,13 @@ EXAMPLES(request_examples) = {
         .as = DEV,
     },
     {
+        .what = "request several resources for one incident, each with its own action",
+        .text =
+            "lapse request --resource db/prod/orders --action read --resource host/web1 --action sudo --duration 1h "
+            "--reason \"checkout fails\"",
+        .as = DEV,
+    },
+    {
         .what = "print only the grant's id, for a script",
         .text = "GRANT=$(lapse request --resource host/web1 --action sudo --duration 15m --reason restart --output id)",
         .as = DEV,
@@ -392,6 +489,8 @@ const struct cli_command command_request = {
     .operands = "",
     .summary = "request a grant",
     .details = "You are the grant's requester. An approver other than you and the subject decides the request.\n\n"
+               "Several resources form a bundle of separate grants, each under its own policy. If one is refused, none "
+               "is requested. --output id prints all their IDs, and --wait waits for all of them.\n\n"
                "With --wait, the exit code is 0 when the grant is active (or approved for a later start), 2 if the "
                "request was denied, and 10 if it ended in another way.",
     .flags = request_flags,
@@ -400,6 +499,10 @@ const struct cli_command command_request = {
     .remote = true,
 };
 
+#define ONLY_FLAG                                                                                                      \
+    {.name = "only",                                                                                                   \
+     .kind = CLI_SWITCH,                                                                                               \
+     .help = "apply to this grant alone, and not to the other members of its bundle"}
 static const struct cli_flag extend_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why more time is needed"},
     {
@@ -409,6 +512,7 @@ static const struct cli_flag extend_flags[] = {
         .help = "the additional time after the grant's deadline (default: the grant's own duration)",
     },
     {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "the new deadline, instead of --duration"},
+    ONLY_FLAG,
     ATTRIBUTE_FLAGS REQUEST_ID_FLAG,
     {
         .name = "wait",
@@ -428,15 +532,16 @@ EXAMPLES(extend_examples) = {
 };
 const struct cli_command command_extend = {
     .name = "extend",
-    .operands = GRANT_ID,
+    .operands = GRANT_ID "...",
     .operands_min = 1,
-    .operands_max = 1,
+    .operands_max = LIMIT_BUNDLE_MEMBERS,
     .summary = "request more time for an active grant",
     .details = "Requests a new grant with the subject, resource, actions, binding and labels of your active grant. "
                "The new grant needs approval like any request, starts immediately, and expires later than the old "
                "one. Attributes that you omit, such as the ticket, are copied. A policy's maximum duration applies to "
                "both grants together. Its limit on simultaneous grants and its cool-down ignore the grant that is "
                "being extended. Revoking or completing either grant ends both.\n\n"
+               "One ID of a bundle extends all its active members. Several IDs extend exactly those members.\n\n"
                "You cannot extend a grant that has ended, has a limited number of uses, was derived from another "
                "grant, or is a break-glass grant. A bearer token remains tied to the old grant; use `lapse token` to "
                "create one for the new grant. The exit codes are those of `lapse request`.",
@@ -478,21 +583,23 @@ EXAMPLES(approve_examples) = {
 const struct cli_command command_approve = {
     .name = "approve",
     .is_stable = true,
-    .operands = GRANT_ID,
+    .operands = GRANT_ID "...",
     .operands_min = 1,
-    .operands_max = 1,
+    .operands_max = LIMIT_BUNDLE_MEMBERS,
     .summary = "approve a pending request",
     .details = "Requires the approver role. You cannot approve your own request.\n\n"
+               "The command approves only the IDs that you specify. `lapse get` shows all members of a request for "
+               "several resources. If you may not approve one of the specified members, none is approved.\n\n"
                "With --duration, the grant lasts at most that long. For an extension, it is the additional time. If "
                "several approvers set a duration, the shortest applies. A duration that is longer than the requested "
                "one is rejected. The flag requires feature level 7.",
     .flags = approve_flags,
     .examples = approve_examples,
-    .run = cmd_decide,
+    .run = cmd_approve,
     .remote = true,
 };
 
-static const struct cli_flag deny_flags[] = {COMMENT_FLAG, REQUEST_ID_FLAG, END};
+static const struct cli_flag deny_flags[] = {COMMENT_FLAG, ONLY_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(deny_examples) = {
     {
         .what = "deny a request",
@@ -505,18 +612,19 @@ EXAMPLES(deny_examples) = {
 const struct cli_command command_deny = {
     .name = "deny",
     .is_stable = true,
-    .operands = GRANT_ID,
+    .operands = GRANT_ID "...",
     .operands_min = 1,
-    .operands_max = 1,
+    .operands_max = LIMIT_BUNDLE_MEMBERS,
     .summary = "deny a pending request",
-    .details = "Requires the approver role.",
+    .details = "Requires the approver role. One ID of a bundle denies all its pending members. Several IDs deny "
+               "exactly those members.",
     .flags = deny_flags,
     .examples = deny_examples,
-    .run = cmd_decide,
+    .run = cmd_deny,
     .remote = true,
 };
 
-static const struct cli_flag drop_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
+static const struct cli_flag drop_flags[] = {REASON_FLAG, ONLY_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(drop_examples) = {
     {
         .what = "release a grant before its deadline",
@@ -535,13 +643,14 @@ EXAMPLES(drop_examples) = {
 const struct cli_command command_drop = {
     .name = "drop",
     .is_stable = true,
-    .operands = GRANT_ID,
+    .operands = GRANT_ID "...",
     .operands_min = 1,
-    .operands_max = 1,
+    .operands_max = LIMIT_BUNDLE_MEMBERS,
     .summary = "release your grant, or withdraw your request",
     .details = "An active grant becomes COMPLETED, and so do the grants that extend it or that it extends. A request, "
                "or an approved grant that has not started, becomes CANCELLED. To revoke another user's access and "
-               "wait until the revocation is enforced everywhere, use `lapse revoke`.",
+               "wait until the revocation is enforced everywhere, use `lapse revoke`.\n\n"
+               "One ID of a bundle drops all its members. Several IDs drop exactly those members.",
     .flags = drop_flags,
     .examples = drop_examples,
     .run = cmd_drop,

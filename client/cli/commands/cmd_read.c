@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "base/secret.h"
 #include "base/suggest.h"
+#include "client/cli/bundles.h"
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
 #include "client/cli/inactive_grant.h"
@@ -45,7 +46,9 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
 {
     const struct lapse_grant *grant = item;
     const int64_t end_ms = lapse_grant_state_is_terminal(grant->state) ? grant->ended_ms : grant->deadline_ms;
-    output_table_strings(table, grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource, NULL);
+    char resource[BUNDLE_RESOURCE_SIZE];
+    output_table_strings(table, grant->id, lapse_grant_state_name(grant->state), grant->subject,
+                         bundle_format_resource(grant, resource), NULL);
     output_table_words(table, grant->actions, grant->n_actions, "");
     output_table_strings(
         table, output_awaits_login(grant) ? "starts at the subject's first login" : output_time(end_ms, now_ms).text,
@@ -55,7 +58,7 @@ static void add_row(struct output_table *table, const void *item, int64_t now_ms
 static void add_pending_row(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_grant *grant = item;
-    char duration[96], age[32], approvals[96];
+    char duration[96], age[32], approvals[96], resource[BUNDLE_RESOURCE_SIZE];
     if (grant->approved_duration_ms > 0)
         output_shortened(grant, duration, sizeof duration);
     else if (grant->duration_ms > 0)
@@ -65,7 +68,8 @@ static void add_pending_row(struct output_table *table, const void *item, int64_
     duration_format(now_ms > grant->requested_ms ? (now_ms - grant->requested_ms) / 1000 * 1000 : 0, age, sizeof age);
     (void)snprintf(approvals, sizeof approvals, "%zu of %zu%s", grant->n_approvals, output_approvals_needed(grant),
                    output_awaits_login(grant) ? ", starts at the subject's first login" : "");
-    output_table_strings(table, grant->id, grant->requester, grant->subject, grant->resource, NULL);
+    output_table_strings(table, grant->id, grant->requester, grant->subject, bundle_format_resource(grant, resource),
+                         NULL);
     output_table_words(table, grant->actions, grant->n_actions, "");
     output_table_strings(table, duration, age, approvals, grant->justification, NULL);
 }

@@ -162,7 +162,11 @@ void lapse_request_id_generate(char id[LAPSE_REQUEST_ID_SIZE]);
  * approval; otherwise it is APPROVED or ACTIVE.
  *
  * To extend an active grant, set `args->extends`. Only its requester or subject may do that. The extension is a new
- * grant with its own ID. */
+ * grant with its own ID.
+ *
+ * From feature level 7, `args->more` requests or extends further resources, all or none. Their grants form a bundle,
+ * which `result->members` lists. lapse_approve(), lapse_deny() and lapse_complete() also apply to the members in
+ * `args->more_grant_ids`. lapse_complete() then cancels the members that have not started. */
 lapse_result lapse_request(struct lapse_client *client, const struct lapse_request_args *args, uint32_t timeout_ms,
                            struct lapse_mutation *result, struct lapse_error *error) LAPSE_MUST_USE;
 

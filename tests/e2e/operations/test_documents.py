@@ -173,6 +173,12 @@ class DocumentsTest(unittest.TestCase):
         shorten = reader.take("lapse approve $GRANT --duration")
         more = re.search(r"\b[0-9A-Z]{26}\b", reader.run_command("lapse extend", "dev1"))[0]
         self.assertIn("5m (shortened from 30m)", reader.shell("oncall", shorten.replace("$GRANT", more)))
+        members = re.findall(r"member +(\w{26})", reader.run_command("lapse request", "dev1"))
+        reader.values["FIRST"], reader.values["SECOND"] = members
+        reader.run_command("lapse approve", "oncall")
+        self.permitted(point, "user:dev1", "db/prod/users", "read")
+        reader.run_command("lapse drop", "dev1")
+        self.assertEqual([reader.state(member) for member in members], ["COMPLETED"] * 2)
         watched = reader.start_command("lapse watch", "proxy1")
         other = reader.grant("dev1", "db/staging/orders")
         eventually("the watch shows the grant", lambda: other in watched())

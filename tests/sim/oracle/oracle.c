@@ -429,6 +429,7 @@ void oracle_applied(struct oracle *oracle, uint32_t place, uint64_t index, const
         record_first_application(oracle, applied, command, outcome, time_ms);
         governance_model_first(oracle->governance, place, command, outcome, store);
         tasks_model_applied(oracle->tasks, command, outcome);
+        bundles_check_command(oracle->sim, command, outcome, store);
     } else {
         const struct history_command *known = &oracle->commands[cursor->next];
         if (known->index != index || known->hash != applied.hash) {

@@ -334,7 +334,7 @@ static void check_ending_command(struct enforcement_model *model, const struct c
     uint64_t first = model->revision - outcome->n_events + 1, end = outcome->revision;
     for (uint64_t revision = end; revision >= first; revision--) {
         const struct known_grant *grant = find_grant_ended_at(model, revision);
-        bool named = grant != NULL && grant_id_compare(grant->id, command_get_grant(command)) == 0;
+        bool named = grant != NULL && bundles_command_names(command, grant->id);
         if (grant == NULL) {
             end = revision - 1; /* The previous family's barrier completed immediately. */
             continue;

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/wire.h"
+#include "proto/grant/bundle.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/review.h"
 
@@ -478,6 +479,23 @@ void governance_model_applied(struct governance_model *model, uint32_t place, co
     }
 }
 
+/* Checks that the command has ended the whole access of each grant that it has revoked or completed. */
+static void check_given_up(struct governance_model *model, const struct command *command,
+                           const struct store_outcome *outcome, const struct store *store)
+{
+    struct grant first, member;
+    if (command_get_more_grants(command).len == 0) {
+        access_given_up(model, command_get_grant(command), store);
+        return;
+    }
+    for (uint32_t i = 0; store_get(store, command_get_grant(command), &first) && i < first.bundle_size; i++) {
+        if (store_get(store, bundle_member_id(first.bundle_id, i), &member) && member.state == GRANT_COMPLETED &&
+            member.revision > store_revision(store) - outcome->n_events) {
+            access_given_up(model, member.id, store);
+        }
+    }
+}
+
 void governance_model_first(struct governance_model *model, uint32_t place, const struct command *command,
                             const struct store_outcome *outcome, const struct store *store)
 {
@@ -487,7 +505,7 @@ void governance_model_first(struct governance_model *model, uint32_t place, cons
     }
     if ((command->type == COMMAND_REVOKE || command->type == COMMAND_COMPLETE) && outcome->error.code == LAPSE_OK &&
         !outcome->repeated) {
-        access_given_up(model, command_get_grant(command), store);
+        check_given_up(model, command, outcome, store);
     }
     if (outcome->error.code == LAPSE_OK && !outcome->repeated) {
         login_applied(model, command, store);

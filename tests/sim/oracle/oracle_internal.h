@@ -33,6 +33,14 @@ bool grants_model_ended(const struct grants_model *model, struct grant_id id, ui
 /* Returns the earliest deadline of an active grant, or INT64_MAX if there is none. */
 int64_t grants_model_next_deadline(const struct grants_model *model);
 
+/* --- oracle_bundles.c --------------------------------------------------------------------------------------------- */
+
+/* Returns whether the command names the grant, alone or as one of several members. */
+bool bundles_command_names(const struct command *command, struct grant_id id);
+/* Checks a command that the first node has applied, after its events. */
+void bundles_check_command(struct sim *sim, const struct command *command, const struct store_outcome *outcome,
+                           const struct store *store);
+
 /* --- oracle_governance.c, oracle_access.c ------------------------------------------------------------------------- */
 
 struct governance_model;

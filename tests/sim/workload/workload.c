@@ -21,6 +21,8 @@ struct known_grant {
     struct grant_id id;
     uint32_t requester, subject, resource;
     bool break_glass;
+    struct grant_id bundle;
+    uint32_t bundle_size; /* 0 if the grant was requested alone. */
 };
 
 struct workload {
@@ -137,6 +139,17 @@ void workload_probe(struct workload *workload, struct workload_op *op, bool is_r
     }
 }
 
+/* Makes the command name some of the other members of the grant's bundle, or rarely an unrelated grant. */
+static void draw_more_grants(struct workload *workload, struct workload_op *op, const struct known_grant *known)
+{
+    for (uint32_t i = 0; i < known->bundle_size; i++) {
+        struct grant_id id = bundle_member_id(known->bundle, i);
+        if (grant_id_compare(id, known->id) != 0 && sim_chance(workload->sim, 800000)) {
+            op->more[op->n_more++] = sim_chance(workload->sim, 30000) ? draw_known(workload)->id : id;
+        }
+    }
+}
+
 /* Extends a grant, mostly as its requester. The operation keeps the subject and the resource, which the command
  * omits. */
 static void draw_extension(struct workload *workload, struct workload_op *op)
@@ -147,6 +160,7 @@ static void draw_extension(struct workload *workload, struct workload_op *op)
         act_as(op, "user:req", known->requester);
     }
     op->command.request.terms = (struct grant){.extends = known->id};
+    draw_more_grants(workload, op, known);
 }
 
 static void draw_request(struct workload *workload, struct workload_op *op)
@@ -256,6 +270,10 @@ static void act_on(struct workload *workload, struct workload_op *op, enum comma
     if (command_has_grant(type)) {
         command_set_grant(&op->command, known->id);
     }
+    if (command_has_more_grants(type)) {
+        draw_more_grants(workload, op, known);
+        command_set_more_grants(&op->command, slice_of(op->more, op->n_more * sizeof(op->more[0])));
+    }
     switch (type) {
     case COMMAND_APPROVE:
         draw_approver(workload, op, known);
@@ -357,6 +375,29 @@ void workload_next(struct workload *workload, struct workload_op *op)
 
 /* --- Parameters of a request -------------------------------------------------------------------------------------- */
 
+/* Adds `op->n_more` members to a request: the extensions of `op->more`, or the resources that follow the first. */
+static void add_members(struct workload_op *op)
+{
+    const struct grant *terms = &op->command.request.terms;
+    struct buf bytes;
+    if (op->n_more == 0) {
+        return;
+    }
+    buf_init(&bytes, sizeof(op->value));
+    struct wire_writer writer = wire_writer(&bytes);
+    for (uint32_t i = 0; i < op->n_more; i++) {
+        struct workload_op named;
+        struct request_item item = {.extends = op->more[i]};
+        if (grant_id_is_zero(terms->extends)) {
+            item.resource = name_resource(&named, ((uint32_t)(op->resource[4] - '0') + 1 + i) % RESOURCES, "/*");
+            item.actions[item.n_actions++] = terms->actions[0];
+        }
+        request_item_put(&writer, DISK_REQUEST_ITEMS_ITEMS, &item);
+    }
+    op->command.request.more = slice_of(memcpy(op->value, bytes.data, bytes.len), bytes.len);
+    buf_free(&bytes);
+}
+
 void workload_fill(struct workload *workload, struct workload_op *op, int64_t now_ms)
 {
     static const struct slice action = {(const uint8_t *)"read", 4};
@@ -379,6 +420,7 @@ void workload_fill(struct workload *workload, struct workload_op *op, int64_t no
     if (!grant_id_is_zero(terms->extends)) {
         terms->justification = slice_str("not done yet");
         terms->duration_ms = sim_chance(sim, 800000) ? draw_duration_ms(sim) : 0;
+        add_members(op);
         return;
     }
     terms->actions[0] = action;
@@ -399,6 +441,10 @@ void workload_fill(struct workload *workload, struct workload_op *op, int64_t no
     if (sim_chance(sim, 300000)) {
         terms->max_uses = 1 + (uint32_t)sim_below(sim, 5);
     }
+    if (!op->of_agents && !terms->break_glass && grant_id_is_zero(terms->parent) && sim_chance(sim, 120000)) {
+        op->n_more = 1 + (uint32_t)sim_below(sim, 3);
+        add_members(op);
+    }
 }
 
 void workload_succeeded(struct workload *workload, const struct workload_op *op)
@@ -415,12 +461,16 @@ void workload_succeeded(struct workload *workload, const struct workload_op *op)
     if (op->command.type != COMMAND_REQUEST) {
         return;
     }
-    struct known_grant *known = &workload->recent[workload->n_known++ % RECENT];
-    known->id = op->command.request.grant;
-    known->requester = (uint32_t)(op->principal[8] - '0');
-    known->subject = (uint32_t)(op->subject[8] - '0');
-    known->resource = (uint32_t)(op->resource[4] - '0');
-    known->break_glass = op->command.request.terms.break_glass;
+    for (uint32_t i = 0; i <= op->n_more; i++) {
+        workload->recent[workload->n_known++ % RECENT] =
+            (struct known_grant){.id = bundle_member_id(op->command.request.grant, i),
+                                 .requester = (uint32_t)(op->principal[8] - '0'),
+                                 .subject = (uint32_t)(op->subject[8] - '0'),
+                                 .resource = ((uint32_t)(op->resource[4] - '0') + i) % RESOURCES,
+                                 .break_glass = op->command.request.terms.break_glass,
+                                 .bundle = op->command.request.grant,
+                                 .bundle_size = op->n_more == 0 ? 0 : 1 + op->n_more};
+    }
 }
 
 void workload_query(const struct workload_op *op, struct grant_query *query)

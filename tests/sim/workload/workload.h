@@ -22,6 +22,9 @@ struct workload_op {
     uint8_t value[1536]; /* An encoded policy, lock or similar object, or a token's hash. */
     bool by_token;       /* For a read: `value` is the presented token. */
     uint32_t target;     /* Number of the grant that the operation refers to. */
+    /* The number of further members of a bundle and, unless they are new resources, their IDs. */
+    uint32_t n_more;
+    struct grant_id more[LIMIT_BUNDLE_MEMBERS];
 };
 
 struct workload *workload_new(struct sim *sim);

@@ -44,6 +44,7 @@ unit_programs += {
     'movers_fixture.c',
     'operations/test_apply_approve.c',
     'operations/test_approved_duration.c',
+    'operations/test_bundles.c',
     'operations/test_change_sets.c',
     'operations/test_command.c',
     'operations/test_event_estimate.c',

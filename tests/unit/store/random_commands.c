@@ -147,6 +147,42 @@ static void generate_request(struct random_commands *world, struct command *comm
     }
 }
 
+/* Sometimes turns the command into one for several members of a bundle. */
+static void add_members(struct random_commands *world, struct command *command)
+{
+    const bool is_request = command->type == COMMAND_REQUEST;
+    struct grant known = {0};
+    if ((!is_request && !command_has_more_grants(command->type)) || store_level(world->store) < LEVEL_SEVENTH)
+        return;
+    const struct grant *terms = &command->request.terms;
+    const bool is_new = is_request && grant_id_is_zero(terms->extends);
+    if (is_new ? !random_chance(world, 10)
+               : !store_get(world->store, is_request ? terms->extends : command_get_grant(command), &known))
+        return;
+    struct buf *more = random_value(world);
+    struct wire_writer writer = wire_writer(more);
+    for (uint32_t i = 0, n = is_new ? 1 + random_pick(world, 2) : known.bundle_size; i < n; i++) {
+        struct request_item item = {.extends = bundle_member_id(known.bundle_id, i)};
+        if (is_new)
+            item = (struct request_item){PICK(world, resources), {slice_str("read")}, 1};
+        else if (grant_id_compare(item.extends, known.id) == 0 || random_chance(world, 20))
+            continue;
+        if (is_request)
+            request_item_put(&writer, DISK_REQUEST_ITEMS_ITEMS, &item);
+        else
+            CHECK(lapse_is_ok(buf_append(more, item.extends.bytes, sizeof item.extends.bytes)));
+    }
+    if (!is_request) {
+        command_set_more_grants(command, buf_slice(more));
+    } else if (more->len > 0) {
+        /* The members use the numbers that follow the first. */
+        const uint32_t first = (world->n_grants / LIMIT_BUNDLE_MEMBERS + 1) * LIMIT_BUNDLE_MEMBERS;
+        command->request.grant = fixture_id(first);
+        command->request.more = buf_slice(more);
+        world->n_grants = first + LIMIT_BUNDLE_MEMBERS - 1;
+    }
+}
+
 static void about_grant(struct random_commands *world, struct command *command)
 {
     struct grant grant;
@@ -890,6 +926,7 @@ struct command random_command(struct random_commands *world)
     struct command command = {.type = some_type(world)};
     world->n_kept = 0;
     fill_command(world, &command);
+    add_members(world, &command);
     random_login_show(world, &command);
     if (takes_a_key(command.type) && random_chance(world, 20))
         command.key = fixture_key(random_pick(world, 500));
@@ -906,5 +943,6 @@ struct command random_policy(struct random_commands *world)
 void random_command_done(struct random_commands *world, const struct command *command)
 {
     if (command->type == COMMAND_REQUEST)
-        world->recent[world->n_recent++ % RANDOM_RECENT] = world->n_grants;
+        world->recent[world->n_recent++ % RANDOM_RECENT] =
+            world->n_grants - (command->request.more.len > 0 ? LIMIT_BUNDLE_MEMBERS - 1 : 0);
 }

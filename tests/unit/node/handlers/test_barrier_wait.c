@@ -82,6 +82,14 @@ uint32_t core_call_roles(const struct core_call *call)
     return caller_roles;
 }
 
+lapse_result grants_append_members(struct core_call *call, const struct grant *grant, uint32_t field)
+{
+    (void)call;
+    (void)field;
+    expect_eq(grant->bundle_size, 0);
+    return lapse_ok();
+}
+
 void core_call_respond(struct core_call *call)
 {
     core_call_return(call);

@@ -133,6 +133,43 @@ Test(hook_chat, the_listed_approvers_are_those_of_the_current_step)
         "<https://lapse.example.com/#/request/" GRANT "|Open in the console>");
 }
 
+/* Adds an event about the member of the bundle GRANT whose ID ends with the digit `position`. */
+static void add_member(const char *type, const char *actor, int position, const char *more)
+{
+    char text[1024];
+    (void)snprintf(text, sizeof text,
+                   "{\"type\":\"EVENT_%s\",\"actor\":\"%s\",\"grant\":{\"id\":\"%.25s%d\",\"bundle_id\":\"" GRANT "\","
+                   "\"subject\":\"user:dev1\",\"resource\":\"db/r%d\",\"actions\":[\"read\"]%s}}",
+                   type, actor, GRANT, position, position, more);
+    add_event(&bare, text);
+}
+
+#define MEMBER_IDS GRANT " 01KDVDJ1J030G60R30C1G60R31"
+
+Test(hook_chat, the_members_of_a_bundle_share_one_note_whose_command_names_exactly_them)
+{
+    add_member("REQUESTED", "user:dev1", 0, PENDING);
+    add_member("REQUESTED", "user:dev1", 1, PENDING ",\"steps\":[{\"count\":1,\"approvers\":\"group:dba\"}]");
+    add_member("REQUESTED", "user:dev1", 2, PENDING ",\"automatic\":true");
+    expect_text(&bare, "`user:dev1` requested access: `read` on `db/r0` for 1h\n"
+                       "And: `read` on `db/r1` for 1h\n"
+                       "Who can approve: `db/r0` needs any approver\n"
+                       "Who can approve: `db/r1` needs `group:dba`\n"
+                       "Decide: `lapse approve " MEMBER_IDS "` or `lapse deny " MEMBER_IDS "`");
+}
+
+Test(hook_chat, decisions_on_a_bundle_share_a_note_only_if_they_have_the_same_actor)
+{
+    add_member("DENIED", "user:lead", 0, "");
+    add_member("DENIED", "user:lead", 1, "");
+    add_member("DENIED", "user:oncall", 2, "");
+    expect_text(&bare, "`user:lead` denied the request of `user:dev1`: `read` on `db/r0`\n"
+                       "And: `read` on `db/r1`\n"
+                       "More: `lapse get " GRANT "`\n\n"
+                       "`user:oncall` denied the request of `user:dev1`: `read` on `db/r2`\n"
+                       "More: `lapse get 01KDVDJ1J030G60R30C1G60R32`");
+}
+
 /* Hostile input for the user-supplied fields. */
 #define HOSTILE "<!channel> <@U123> *b* _i_ `c` <http://evil.example|click> [x](http://evil.example) @all & \\n\\u202e!"
 #define SHOWN "<!channel> <@U123> *b* _i_ `c` <http://evil.example|click> [x](http://evil.example) @all & <U+202E>!"

@@ -153,8 +153,8 @@ static void compare_usage(struct world *world)
     const struct policy_request request = {.requester = terms.subject, .terms = &terms, .now_ms = world->now_ms};
     for (int i = 0; i < 2; i++) {
         struct policy_usage usage;
-        policy_usage_count(i == 0 ? world->store : world->restored, &request, &(struct policy){.name = terms.policy},
-                           &rule, &usage);
+        policy_usage_count(&(struct apply){.store = i == 0 ? world->store : world->restored}, &request,
+                           &(struct policy){.name = terms.policy}, &rule, &usage);
         expect_eq(usage.concurrent, cap_count(expected.concurrent, rule.limits.concurrent));
         expect_eq(usage.requests, cap_count(expected.requests, rule.limits.requests));
         expect_eq(usage.resources, cap_count(expected.resources, rule.limits.resources));
