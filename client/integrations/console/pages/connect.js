@@ -20,7 +20,7 @@ const CLIENTS = [
 
 const defaultAction = grant => grant.actions.find(each => each !== 'connect') ?? grant.actions[0];
 
-export function Connect({ grant, onClose }) {
+export function Connect({ grants: [grant], onClose }) {
   const { response, error } = useQuery('Enforcement/FindPoints', { grant_id: grant.id });
   const [password, setPassword] = useState(null); // {password, expires_ms}
   const lock = useLocks([grant]).get(grant.id);

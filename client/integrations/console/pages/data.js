@@ -153,9 +153,29 @@ export function useQuery(method, message = {}, { list = null, most = Infinity, .
   return useLoaded(method && JSON.stringify([method, message]), send, when);
 }
 
-/** Returns the current state of one grant, as {grant, extendedBy, error}. Nothing is loaded if `id` is falsy. */
+/** Returns the current states of a few grants. Each is returned unchanged until a newer state is known. */
+export function useCurrent(grants) {
+  const ids = grants.map(grant => grant.id),
+    key = ids.join();
+  const { response = [] } = useLoaded(key, options =>
+    Promise.all(ids.map(async grant_id => (await call('Grants/Get', { grant_id }, options)).grant)),
+  );
+  const [changed, setChanged] = useState({});
+  useEffect(
+    () =>
+      listen(
+        ({ event: { grant } = {} }) =>
+          ids.includes(grant?.id) && setChanged(before => ({ ...before, [grant.id]: grant })),
+      ),
+    [key],
+  );
+  const newer = (a, b) => (b?.id === a.id && b.revision > a.revision ? b : a);
+  return grants.map(grant => [...response, changed[grant.id]].reduce(newer, grant));
+}
+
+/** Returns the current state of one grant, as {grant, members, extendedBy, error}. `members` is its bundle when it was loaded. */
 export function useGrant(id) {
-  const { response, error } = useQuery(id && 'Grants/Get', { grant_id: id });
+  const { response, error } = useQuery('Grants/Get', { grant_id: id });
   const [changed, setChanged] = useState(null);
   const [extension, setExtension] = useState(null);
   useEffect(
@@ -167,7 +187,13 @@ export function useGrant(id) {
     [id],
   );
   const grant = changed?.id === id && changed.revision > (response?.grant?.revision ?? 0) ? changed : response?.grant;
-  if (extension?.extends !== id) return { grant, extendedBy: response?.extended_by, error };
+  const members = response?.members;
+  if (extension?.extends !== id) return { grant, members, extendedBy: response?.extended_by, error };
   // Like Grants.Get, omit an extension that has ended without becoming active.
-  return { grant, extendedBy: extension.ended_ms && !extension.activated_ms ? undefined : extension.id, error };
+  return {
+    grant,
+    members,
+    extendedBy: extension.ended_ms && !extension.activated_ms ? undefined : extension.id,
+    error,
+  };
 }

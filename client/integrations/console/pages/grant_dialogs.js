@@ -1,42 +1,44 @@
-// The dialogs in which a user connects with, extends and ends a grant.
+// The dialogs in which a user connects with a grant, and extends or ends a grant or the members of a bundle.
 //
 // The frame of the page owns the open dialog. A card cannot own it, because the card disappears when its grant ends, and the user's
 // input would be lost.
 
 import { html, useLayoutEffect, useState } from './preact.js';
 import { change } from './api.js';
-import { useGrant } from './data.js';
+import { changeMembers, groupByBundle, resourcesOf } from './bundles.js';
+import { useCurrent } from './data.js';
 import { observable, useValue } from './observable.js';
 import { link, route } from './route.js';
 import { info } from './session.js';
-import { plain, plainPerson, shown } from './text.js';
+import { plainPerson, shown } from './text.js';
 import { moment } from './time.js';
 import { Button, Choice, Dialog, Failure, Field, STATES, notify, useAction } from './ui.js';
 
 /**
  * A lapse.v1.Grant.
  * @typedef {Record<string, any>} Grant
- * @typedef {{grant: Grant, onClose: () => void}} DialogProps
+ * @typedef {{grants: Grant[], onClose: () => void}} DialogProps
  */
 
-const opened = observable(null); // {Component, grant}, or null if no dialog is open.
+const opened = observable(null); // {Component, grants}, or null if no dialog is open.
 const close = () => opened.set(null);
 
-/** @type {(Component: (props: DialogProps) => unknown, grant: Grant) => void} */
-export const openDialog = (Component, grant) => opened.set({ Component, grant });
+/** @type {(Component: (props: DialogProps) => unknown, grants: Grant[]) => void} */
+export const openDialog = (Component, grants) => opened.set({ Component, grants });
 
 /** Shows the dialog of openDialog. */
 export function GrantDialog() {
   const dialog = useValue(opened);
   useLayoutEffect(() => close, []);
-  return dialog && html`<${WithCurrentGrant} key=${dialog.grant.id} ...${dialog} />`;
+  return dialog && html`<${WithCurrentGrants} key=${dialog.grants[0].id} ...${dialog} />`;
 }
 
-function WithCurrentGrant({ Component, grant: initial }) {
-  const { grant = initial } = useGrant(initial.id);
-  // Navigation closes the dialog, except after the end of the grant, when the page navigates by itself.
-  useLayoutEffect(() => (grant.ended_ms ? undefined : route.listen(close)), [grant.ended_ms]);
-  return html`<${Component} grant=${grant} onClose=${close} />`;
+function WithCurrentGrants({ Component, grants: initial }) {
+  const grants = useCurrent(initial),
+    haveEnded = grants.every(grant => grant.ended_ms);
+  // Navigation closes the dialog, except after the end of the grants, when the page navigates by itself.
+  useLayoutEffect(() => (haveEnded ? undefined : route.listen(close)), [haveEnded]);
+  return html`<${Component} grants=${grants} onClose=${close} />`;
 }
 
 // --- Descriptions ----------------------------------------------------------------------------------------------------
@@ -49,12 +51,16 @@ const ownerOf = grant => (isOwn(grant) ? 'Your' : `${plainPerson(grant.subject)}
 
 /**
  * Describes the result of a request, and names its subject.
- * @param {Grant} grant
+ * @param {{grant: Grant, members?: Grant[]}} response
  * @returns {string}
  */
-export function describeRequested(grant) {
+export function describeRequested({ grant, members = [grant] }) {
   const [subject, has] = isOwn(grant) ? ['You', 'have'] : [plainPerson(grant.subject), 'has'];
-  if (grant.state === 'ACTIVE') return `${subject} ${has} access until ${moment(grant.deadline_ms)}`;
+  const pending = members.filter(member => member.state === 'PENDING');
+  if (pending.length > 0 && pending.length < members.length)
+    return `Approved for ${resourcesOf(members.filter(member => !pending.includes(member)))}. Waiting for approval: ${resourcesOf(pending)}`;
+  if (grant.state === 'ACTIVE')
+    return `${subject} ${has} access until ${moment(Math.min(...members.map(member => member.deadline_ms)))}`;
   if (grant.state === 'APPROVED') return `${subject} will have access from ${moment(grant.not_before_ms)}`;
   if (grant.state !== 'PENDING') return `The grant has already ended (${STATES[grant.state].toLowerCase()})`;
   if (grant.extends) return `Extension requested${isOwn(grant) ? '' : ` for ${subject}`}`;
@@ -63,16 +69,18 @@ export function describeRequested(grant) {
 
 /**
  * Returns the link to a form that requests the same access again.
- * @param {Grant} grant
+ * @param {Grant[]} grants
  * @param {string} justification
  */
-export const linkToRequestAgain = (grant, justification = grant.justification) =>
-  link('request', {
-    resource: grant.resource,
-    actions: grant.actions.join(','),
-    justification,
-    ...(!isOwn(grant) && { subject: grant.subject }),
-  });
+export const linkToRequestAgain = (grants, justification = grants[0].justification) =>
+  link('request', [
+    ...grants.flatMap(grant => [
+      ['resource', grant.resource],
+      ['actions', grant.actions.join(',')],
+    ]),
+    ['justification', justification],
+    ...(isOwn(grants[0]) ? [] : [['subject', grants[0].subject]]),
+  ]);
 
 /**
  * Reports that the grant of an open dialog has ended.
@@ -103,23 +111,33 @@ const MORE = [
 ].map(([minutes, text]) => [minutes * 60_000, text]);
 
 /** @param {DialogProps} props */
-export function Extend({ grant, onClose }) {
+export function Extend({ grants, onClose }) {
+  const active = grants.filter(each => !each.ended_ms),
+    [grant] = active;
   const [duration_ms, setDuration] = useState(MORE[1][0]);
   const [justification, setWhy] = useState('');
   const { run, busy, error } = useAction(async () => {
-    const response = await change('Grants/Request', { extends: grant.id, duration_ms, justification });
-    notify(describeRequested(response.grant));
+    const extensions = [];
+    // After a partial extension, the grants belong to different bundles, which one call cannot extend.
+    for (const [first, ...others] of groupByBundle(active)) {
+      const more = others.length > 0 ? others.map(other => ({ extends: other.id })) : undefined;
+      const response = await change('Grants/Request', { extends: first.id, more, duration_ms, justification });
+      extensions.push(...(response.members ?? [response.grant]));
+    }
+    notify(describeRequested({ grant: extensions[0], members: extensions }));
     onClose();
   });
-  const hasEnded = Boolean(grant.ended_ms);
+  const hasEnded = active.length === 0;
+  const deadlines = new Set(active.map(each => moment(each.deadline_ms)));
   return html`
     <${Dialog} title="Extend access" onClose=${onClose}>
+      ${grants.map(each => each.ended_ms && html`<${EndedNote} key=${each.id} grant=${each}>It can no longer be extended.<//>`)}
       ${
         hasEnded
-          ? html`<${EndedNote} grant=${grant}>It can no longer be extended, but you can request the access again with this reason.<//>`
+          ? html`<p>You can request the access again with this reason.</p>`
           : html`
-        <p>Extend ${isOwn(grant) ? 'your' : ownerOf(grant)} access to ${shown(grant.resource)} beyond ${moment(grant.deadline_ms)}. An extension is approved like any other request.</p>
-        <${TokenDeadline} grant=${grant} />`
+        <p>Extend ${isOwn(grant) ? 'your' : ownerOf(grant)} access to ${resourcesOf(active)} beyond ${deadlines.size > 1 ? 'the current deadlines' : [...deadlines]}. An extension is approved like any other request.</p>
+        <${TokenDeadline} grant=${active.find(each => each.token_sha256) ?? grant} />`
       }
       <form onSubmit=${run}>
         ${!hasEnded && html`<${Choice} label="Additional time" options=${MORE} isChosen=${ms => ms === duration_ms} onValue=${setDuration} />`}
@@ -129,7 +147,7 @@ export function Extend({ grant, onClose }) {
           <${Button} onClick=${onClose}>Cancel<//>
           ${
             hasEnded
-              ? html`<a class="button primary" href=${linkToRequestAgain(grant, justification || undefined)} onClick=${onClose}>Request again</a>`
+              ? html`<a class="button primary" href=${linkToRequestAgain(grants, justification || undefined)} onClick=${onClose}>Request again</a>`
               : html`<${Button} kind="primary" type="submit" busy=${busy}>Request extension<//>`
           }
         </div>
@@ -139,21 +157,26 @@ export function Extend({ grant, onClose }) {
 
 // --- Ending ----------------------------------------------------------------------------------------------------------
 
+const haveStarted = grants => grants.some(grant => grant.activated_ms);
+
 /**
- * Returns the label of the button that ends a grant.
- * @param {Grant} grant
+ * Returns the label of the button that ends the grants.
+ * @param {Grant[]} grants
  */
-export const finishLabel = grant => (!grant.activated_ms ? 'Withdraw' : isOwn(grant) ? "I'm done" : 'End access');
+export const finishLabel = grants => (!haveStarted(grants) ? 'Withdraw' : isOwn(grants[0]) ? "I'm done" : 'End access');
 
 /** Returns [title, effect, result] for the Finish dialog. */
-function describeFinish(grant) {
-  const owner = ownerOf(grant),
-    resource = plain(grant.resource);
-  if (grant.activated_ms)
+function describeFinish(grants) {
+  const [grant] = grants,
+    owner = ownerOf(grant),
+    resource = resourcesOf(grants);
+  const started = resourcesOf(grants.filter(each => each.activated_ms)),
+    others = resourcesOf(grants.filter(each => !each.activated_ms));
+  if (started)
     return [
       isOwn(grant) ? 'Are you done?' : `End ${owner} access?`,
-      `${owner} access to ${resource} will end now, and ${isOwn(grant) ? 'your' : 'their'} open sessions there will be terminated.`,
-      `Done. ${owner} grant for ${resource} has ended`,
+      `${owner} access to ${started} will end now, and ${isOwn(grant) ? 'your' : 'their'} open sessions there will be terminated.${others && ` The request for ${others} will be withdrawn.`}`,
+      `Done. ${owner} ${grants.length > 1 ? `grants for ${resource} have` : `grant for ${resource} has`} ended`,
     ];
   if (grant.extends)
     return [
@@ -168,29 +191,35 @@ function describeFinish(grant) {
   ];
 }
 
+async function finish(grants) {
+  // Complete would end all access if an extension had just been approved, so extensions are cancelled one by one.
+  const isExtension = !haveStarted(grants) && grants[0].extends;
+  for (const members of isExtension ? grants.map(grant => [grant]) : groupByBundle(grants)) {
+    const method = haveStarted(members) || members.length > 1 ? 'Grants/Complete' : 'Grants/Cancel';
+    await changeMembers(method, members, { reason: haveStarted(members) ? 'done' : 'no longer needed' });
+  }
+}
+
 /**
- * Completes an active grant, or withdraws a request or a grant that has not started.
+ * Completes the active grants, and withdraws the requests and the grants that have not started.
  * @param {DialogProps} props
  */
-export function Finish({ grant, onClose }) {
+export function Finish({ grants, onClose }) {
   // The dialog acts on the state that it described first, so that an approval cannot turn a withdrawal into the end of all access.
-  const [described] = useState(grant);
+  const [described] = useState(grants);
   const [title, effect, result] = describeFinish(described);
+  const open = grants.filter(grant => !grant.ended_ms);
   const { run, busy, error } = useAction(async () => {
-    const [method, reason] = described.activated_ms
-      ? ['Grants/Complete', 'done']
-      : ['Grants/Cancel', 'no longer needed'];
-    await change(method, { grant_id: grant.id, reason });
+    await finish(open);
     notify(result);
     onClose();
   });
-  const hasStarted = grant.activated_ms && !described.activated_ms;
-  if (!busy && (grant.ended_ms || hasStarted))
+  if (!busy && (open.length === 0 || (haveStarted(open) && !haveStarted(described))))
     return html`
       <${Dialog} title=${title} onClose=${onClose}>
         ${
-          grant.ended_ms
-            ? html`<${EndedNote} grant=${grant} />`
+          open.length === 0
+            ? grants.map(grant => html`<${EndedNote} key=${grant.id} grant=${grant} />`)
             : html`<p class="failure" role="alert">The access has started in the meantime, so the request can no longer be withdrawn.</p>`
         }
         <div class="buttons end"><${Button} onClick=${onClose}>Close<//></div>

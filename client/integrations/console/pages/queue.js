@@ -4,7 +4,8 @@
 // key only focuses a button, which Enter then presses.
 
 import { html, useLayoutEffect, useMemo, useRef, useState } from './preact.js';
-import { change, outage } from './api.js';
+import { outage } from './api.js';
+import { changeMembers, resourcesOf } from './bundles.js';
 import { useQuery } from './data.js';
 import { useValue } from './observable.js';
 import { allowsBatchApproval, rulesOf } from './policy.js';
@@ -29,8 +30,7 @@ import {
   useAction,
   useStableSlots,
 } from './ui.js';
-import { unusualOf } from './unusual.js';
-import { Coverage, RequestDetails, Decided, Decision, ruleDescription, useWaiting } from './waiting.js';
+import { Coverage, RequestDetails, Decided, Decision, unusualOfAll, useWaiting } from './waiting.js';
 
 const TOGETHER = 50; // Maximum number of requests in a batch, so that the approver can still read them all.
 const POLICIES = { list: 'policies', after: ['EVENT_POLICY_APPLIED', 'EVENT_POLICY_REMOVED'] };
@@ -41,25 +41,24 @@ const FILTERS = {
   reviews: ['Reviews', entry => entry.isReview],
 };
 
-/** Returns [{id, request, unusual, isRoutine, isReview}]. `request` is the grant or review. Routine requests allow batch approval. */
+/**
+ * Returns [{id, request, members, decidable, unusual, isRoutine, isReview}]. `request` is the review, or the first grant in `decidable`.
+ * Routine requests allow batch approval.
+ */
 function entriesOf(waiting, reviews, policies, me) {
   const rules = rulesOf(policies ?? []),
-    pendingCounts = new Map();
-  for (const { requester } of waiting) pendingCounts.set(requester, (pendingCounts.get(requester) ?? 0) + 1);
-  const requests = waiting.map(grant => {
-    const unusual = unusualOf(grant, me, pendingCounts.get(grant.requester));
-    return {
-      id: grant.id,
-      request: grant,
-      unusual,
-      isRoutine: unusual.length === 0 && allowsBatchApproval(rules, grant),
-    };
+    byRequester = Map.groupBy(waiting, each => each.members[0].requester);
+  const requests = waiting.map(({ id, members, decidable }) => {
+    const unusual = unusualOfAll(decidable, me, byRequester.get(members[0].requester).length);
+    const isRoutine = unusual.length === 0 && decidable.every(grant => allowsBatchApproval(rules, grant));
+    return { id, request: decidable[0], members, decidable, unusual, isRoutine };
   });
   return [
     ...requests,
     ...reviews.map(review => ({
       id: `review ${review.name}`,
       request: review,
+      decidable: [review],
       unusual: [['Emergency']],
       isReview: true,
     })),
@@ -78,7 +77,7 @@ export function Queue() {
   const [view, setView] = useState({ text: '', filter: 'all' });
   const found = useMemo(() => {
     const matches = matcher(view.text);
-    return entries?.filter(entry => FILTERS[view.filter][1](entry) && matches(entry.request));
+    return entries?.filter(entry => FILTERS[view.filter][1](entry) && entry.decidable.some(matches));
   }, [entries, view]);
   const slots = useStableSlots(found, view);
   const isEmpty = slots.length === 0 && !view.text && view.filter === 'all';
@@ -135,7 +134,7 @@ function List({ entries, slots, policies, view, onView }) {
     return next.has(id);
   };
   const pickAll = () => setPicks(new Set(picked.length > 0 ? [] : routine.slice(0, TOGETHER).map(slot => slot.id)));
-  const decidePicked = () => picked.length > 0 && setTogether(picked.map(slot => slot.item.request));
+  const decidePicked = () => picked.length > 0 && setTogether(picked.map(slot => slot.item));
   const leadTo = key => () => setCursor({ view, at, isOpen: true, key });
   const down = isTyping => moveTo(isTyping ? at : at + 1),
     up = () => moveTo(at - 1);
@@ -211,13 +210,20 @@ function List({ entries, slots, policies, view, onView }) {
         <${Keys} />
       </aside>
     </div>
-    ${together && html`<${Together} grants=${together} onClose=${() => setTogether(null)} />`}`;
+    ${together && html`<${Together} entries=${together} onClose=${() => setTogether(null)} />`}`;
 }
 
 /** Renders a row only when it has changed, because a key press changes just two of about fifty rows. */
 const Row = row => useMemo(() => drawRow(row), [row.item, row.isGone, row.isCurrent, row.isPicked]);
 
-const drawRow = ({ id, item: { request, unusual, isRoutine, isReview }, isGone, isCurrent, isPicked, acts }) => html`
+const drawRow = ({
+  id,
+  item: { request, decidable, unusual, isRoutine, isReview },
+  isGone,
+  isCurrent,
+  isPicked,
+  acts,
+}) => html`
   <div class="queue-row ${isGone ? 'gone' : unusual.length > 0 ? 'odd' : ''}" aria-current=${isCurrent ? 'true' : undefined}>
     <label>${
       isRoutine &&
@@ -226,11 +232,15 @@ const drawRow = ({ id, item: { request, unusual, isRoutine, isReview }, isGone, 
       <input type="checkbox" checked=${isPicked} onChange=${({ target }) => {
         target.checked = acts.current.pick(id);
       }} tabindex=${isCurrent ? 0 : -1}
-        aria-label="Select ${plain(request.requester)}, ${plain(request.resource)}" />`
+        aria-label="Select ${plain(request.requester)}, ${resourcesOf(decidable)}" />`
     }</label>
     <button type="button" class="line" tabindex=${isCurrent ? 0 : -1} onClick=${() => acts.current.open(id)}>
       <b>${person(request.requester)}</b>
-      <span class="what">${shown(request.resource)} <span class="soft">${plain(request.actions?.join(', '))}</span></span>
+      <span class="what">${
+        decidable.length > 1
+          ? html`<span class="several"><b>${count(decidable.length, 'resource')}:</b> ${resourcesOf(decidable)}</span>`
+          : html`${shown(request.resource)} <span class="soft">${plain(request.actions?.join(', '))}</span>`
+      }</span>
       <span class="lasts">${!isReview && duration(durationMsOf(request))}</span>
       <span class="reason">
         ${
@@ -238,22 +248,23 @@ const drawRow = ({ id, item: { request, unusual, isRoutine, isReview }, isGone, 
             ? isReview
               ? html`<${Badge}>Reviewed<//>`
               : html`<${Decided} id=${request.id} />`
-            : unusual.length > 0 && html`<${Badge} tone="open">${unusual.map(([word]) => word).join(' · ')}<//>`
+            : unusual.length > 0 &&
+              html`<${Badge} tone="open">${[...new Set(unusual.map(([word]) => word))].join(' · ')}<//>`
         }
         ${' '}<span class="soft">${shown(request.justification)}</span>
       </span>
     </button>
   </div>`;
 
-const Chosen = ({ item: { request, unusual, isReview }, isGone, policies, onClose }) => html`
+const Chosen = ({ item: { request, members, decidable, unusual, isReview }, isGone, policies, onClose }) => html`
   <div class="card request">
     <${Button} kind="quiet small close" onClick=${onClose}>Back to the list<//>
     ${
       isReview
         ? html`<${Review} review=${request} isOver=${isGone} />`
         : html`
-      <${RequestDetails} grant=${request} description=${ruleDescription(policies, request)} unusual=${unusual} isOver=${isGone} />
-      <${Decision} grant=${request} isOver=${isGone} />`
+      <${RequestDetails} members=${members} decidable=${decidable} policies=${policies} unusual=${unusual} isOver=${isGone} />
+      <${Decision} grants=${decidable} isOver=${isGone} />`
     }
   </div>`;
 
@@ -272,10 +283,10 @@ const KEYS = [
 const Keys = () => html`
   <ul class="keys" aria-label="Keys">${KEYS.map(([keys, what]) => html`<li>${keys.map(key => html`<kbd>${key}</kbd> `)}${what}</li>`)}</ul>`;
 
-/** Decides exactly the listed `grants`, one after another. Each is a separate decision in the audit log. */
-function Together({ grants, onClose }) {
+/** Decides exactly the listed `entries`, one after another. Each is a separate decision in the audit log. */
+function Together({ entries, onClose }) {
   const [comment, setComment] = useState('');
-  const [outcomes, setOutcomes] = useState({}); // Maps a grant ID to {word} or {error}.
+  const [outcomes, setOutcomes] = useState({}); // Maps an entry's ID to {word} or {error}.
   const isOpen = useRef(true);
   useLayoutEffect(
     () => () => {
@@ -286,30 +297,33 @@ function Together({ grants, onClose }) {
   const { run, busy } = useAction(async ({ currentTarget }) => {
     const [method, word] = currentTarget.value === 'yes' ? ['Grants/Approve', 'Approved'] : ['Grants/Deny', 'Denied'];
     const all = { ...outcomes };
-    for (const { id } of grants.filter(grant => !all[grant.id]?.word)) {
-      all[id] = await change(method, { grant_id: id, comment }).then(
+    for (const { id, decidable } of entries.filter(entry => !all[entry.id]?.word)) {
+      all[id] = await changeMembers(method, decidable, { comment }).then(
         () => ({ word }),
         error => ({ error }),
       );
       setOutcomes({ ...all });
       if (!isOpen.current || (all[id].error && outage.get())) break;
     }
-    const done = grants.filter(grant => all[grant.id]?.word === word).length;
-    if (done > 0) notify(`${word} ${done} of ${count(grants.length, 'request')}`);
-    if (done === grants.length && isOpen.current) onClose();
+    const done = entries.filter(entry => all[entry.id]?.word === word).length;
+    if (done > 0) notify(`${word} ${done} of ${count(entries.length, 'request')}`);
+    if (done === entries.length && isOpen.current) onClose();
   });
-  const left = grants.filter(grant => !outcomes[grant.id]?.word).length,
-    failed = grants.filter(grant => outcomes[grant.id]?.error);
+  const left = entries.filter(entry => !outcomes[entry.id]?.word).length,
+    failed = entries.filter(entry => outcomes[entry.id]?.error);
   return html`
-    <${Dialog} title="Decide ${count(grants.length, 'request')} together" onClose=${onClose}>
-      <ul class="together" tabindex="0" aria-label="These requests">${grants.map(
-        grant => html`
-        <li key=${grant.id}>
-          <b>${person(grant.requester)}</b> ${shown(grant.resource)}
-          ${' '}<span class="soft">${plain(grant.actions.join(', '))}, ${duration(durationMsOf(grant))}</span>
-          ${' '}${outcomes[grant.id]?.word && html`<${Badge}>${outcomes[grant.id].word}<//>`}
-          <${Coverage} grant=${grant} />
-          <p class="soft">${shown(grant.justification)}</p>
+    <${Dialog} title="Decide ${count(entries.length, 'request')} together" onClose=${onClose}>
+      <ul class="together" tabindex="0" aria-label="These requests">${entries.map(
+        ({ id, request, decidable }) => html`
+        <li key=${id}>
+          ${decidable.map(
+            grant => html`
+            <b>${person(grant.requester)}</b> ${shown(grant.resource)}
+            ${' '}<span class="soft">${plain(grant.actions.join(', '))}, ${duration(durationMsOf(grant))}</span>
+            ${' '}${outcomes[id]?.word && html`<${Badge}>${outcomes[id].word}<//>`}
+            <${Coverage} grant=${grant} />`,
+          )}
+          <p class="soft">${shown(request.justification)}</p>
         </li>`,
       )}</ul>
       <${Field} label="Comment" placeholder="Shown to each requester" value=${comment} onValue=${setComment} />
@@ -317,8 +331,8 @@ function Together({ grants, onClose }) {
         failed.length > 0 &&
         html`
         <ul class="failure" role="alert">${failed.map(
-          grant => html`
-          <li key=${grant.id}><b>${shown(grant.resource)}:</b> ${prose(outcomes[grant.id].error.message)}</li>`,
+          ({ id, decidable }) => html`
+          <li key=${id}><b>${resourcesOf(decidable)}:</b> ${prose(outcomes[id].error.message)}</li>`,
         )}</ul>`
       }
       <div class="buttons end">

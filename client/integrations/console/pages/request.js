@@ -2,10 +2,11 @@
 
 import { html, useEffect, useLayoutEffect, useRef, useState } from './preact.js';
 import { call, change, outage } from './api.js';
+import { MEMBERS_MAX } from './bundles.js';
 import { useGrants, useQuery } from './data.js';
 import { describeRequested } from './grant_dialogs.js';
 import { useLocks } from './lock_status.js';
-import { Access, Waiting, accessesOf } from './my_access.js';
+import { Cards, cardsOf } from './my_access.js';
 import { awaitsLogin, covers, predictRule, longest, rulesOf } from './policy.js';
 import { go, land, link } from './route.js';
 import { IN, findDraft, info, isRefused, keepDraft, state } from './session.js';
@@ -23,7 +24,9 @@ const LIVE = ['PENDING', 'APPROVED', 'ACTIVE'];
 
 /** Shows the form. If the link names access that the user already has or has requested, it shows that grant first. */
 export function Request({ query }) {
-  const [wantsForm, setWantsForm] = useState(() => !query.get('resource') || query.has('subject'));
+  const [wantsForm, setWantsForm] = useState(
+    () => !query.get('resource') || query.has('subject') || query.getAll('resource').length > 1,
+  );
   const subject = info.get().name;
   const { grants, isComplete, error } = useGrants(
     query.get('resource') ? { subject, states: LIVE } : null,
@@ -46,11 +49,8 @@ export function Request({ query }) {
 }
 
 function Existing({ grants, onAnother }) {
-  const accesses = accessesOf(grants),
+  const { accesses, waiting } = cardsOf(grants),
     locks = useLocks(grants);
-  const pending = grants.filter(
-    grant => grant.state === 'PENDING' && !accesses.some(access => access.extension === grant),
-  );
   const [title, lead] =
     accesses.length > 0
       ? ['Your request is approved', 'You already have a grant for this access.']
@@ -61,10 +61,7 @@ function Existing({ grants, onAnother }) {
   return html`
     <${PageHead} title=${title} lead=${lead} />
     <section class="first"><h2 class="visually-hidden">Your requests</h2>
-      <ul class="cards">
-        ${accesses.map(access => html`<${Access} key=${access.grant.id} ...${access} locks=${locks} />`)}
-        ${pending.map(grant => html`<${Waiting} key=${grant.id} grant=${grant} locks=${locks} />`)}
-      </ul>
+      <${Cards} bundles=${[...accesses, ...waiting]} locks=${locks} />
       <div class="buttons"><${Button} onClick=${onAnother}>Create another request<//></div>
     </section>`;
 }
@@ -83,11 +80,18 @@ function NewRequest({ query, isReady }) {
 
 const splitActions = text => [...new Set(text.split(/[\s,]+/).filter(Boolean))];
 
+/** Returns the resources of a link as [{key, resource, actions}]. The nth parameter `actions` applies to the nth and later resources. */
+function itemsOf(query) {
+  const actions = query.getAll('actions');
+  return (query.has('resource') ? query.getAll('resource') : [''])
+    .slice(0, MEMBERS_MAX)
+    .map((resource, key) => ({ key, resource, actions: splitActions(actions[key] ?? actions.at(-1) ?? '') }));
+}
+
 /** Returns the form's initial values: a draft that survived an expired login, or the values from a link. */
 const begin = query =>
   findDraft() ?? {
-    resource: query.get('resource') ?? '',
-    actions: splitActions(query.get('actions') ?? ''),
+    items: itemsOf(query),
     subject: query.get('subject') ?? '',
     durationMs: 30 * MINUTE,
     justification: query.get('justification') ?? '',
@@ -139,10 +143,11 @@ function shouldBind(request, rule, offers) {
 }
 
 async function submit(request, binds) {
-  const { grant } = await change('Grants/Request', {
+  const [first, ...more] = request.items.map(({ resource, actions }) => ({ resource: resource.trim(), actions }));
+  const response = await change('Grants/Request', {
     subject: request.subject || info.get().name,
-    resource: request.resource.trim(),
-    actions: request.actions,
+    ...first,
+    ...(more.length > 0 && { more }),
     justification: request.justification,
     ticket: request.ticket.trim(),
     duration_ms: request.durationMs,
@@ -150,9 +155,9 @@ async function submit(request, binds) {
     ...(binds && { binding: { networks: [info.get().network] } }),
   });
   notify(
-    awaitsLogin(grant)
-      ? `Approved. Access starts when ${plainPerson(grant.subject)} logs in for the first time`
-      : describeRequested(grant),
+    (response.members ?? [response.grant]).every(awaitsLogin)
+      ? `Approved. Access starts when ${plainPerson(response.grant.subject)} logs in for the first time`
+      : describeRequested(response),
   );
   go('');
 }
@@ -162,26 +167,28 @@ function Form({ rules, query }) {
   useLayoutEffect(() => keepDraft(request), [request]);
   useLayoutEffect(() => () => state.get() === IN && !isRefused() && keepDraft(null), []); // Discard the draft when the user leaves the form, but not after a logout or a lock.
   const set = name => value => setRequest(before => ({ ...before, [name]: value }));
-  const forecast = predictRule(rules, request);
+  // Each resource is a separate request to the policies.
+  const members = request.items.map(item => ({ ...request, ...item }));
+  const forecasts = members.map(member => predictRule(rules, member));
   // The resources and actions that enforcement points serve. The page size is fixed.
   const offers = useQuery('Grants/ListOffers', { page_size: undefined }, { list: 'offers' }).response?.offers ?? [];
-  const binds = shouldBind(request, forecast.rule, offers);
-  const what = JSON.stringify([request.resource, request.actions]);
+  const binds = members.some((member, i) => shouldBind(member, forecasts[i].rule, offers));
+  const what = JSON.stringify(request.items);
   // The warning that no enforcement point serves the request, as {what, message, isMeant}.
   const [missing, setMissing] = useState({});
   const isMissing = missing.what === what;
-  const isUncovered = useIsUncovered(request);
   const { run, busy, error } = useAction(async () => {
-    const message = !(isMissing && missing.isMeant) && (await findMissing(request));
+    const message =
+      !(isMissing && missing.isMeant) && (await Promise.all(members.map(findMissing))).filter(Boolean).join('; ');
     return message ? setMissing({ what, message }) : submit(request, binds);
   });
-  const isPossible = isComplete(request) && forecast.rule && !forecast.denied;
+  const isPossible = members.every(isComplete) && forecasts.every(forecast => forecast.rule && !forecast.denied);
   return html`
     <form class="split" onSubmit=${run}>
       <div class="form">
         <${What} rules=${rules} offers=${offers} request=${request} set=${set} />
-        <${HowLong} rule=${forecast.rule} request=${request} set=${set} />
-        <${Why} ...${forecast} request=${request} set=${set} />
+        <${HowLong} forecasts=${forecasts} request=${request} set=${set} />
+        <${Why} forecasts=${forecasts} request=${request} set=${set} />
         ${info.get().network && html`<${Bind} network=${info.get().network} binds=${binds} onValue=${set('binds')} />`}
         ${
           isMissing &&
@@ -198,36 +205,35 @@ function Form({ rules, query }) {
           <a class="button quiet" href=${link('')}>Cancel</a>
         </div>
       </div>
-      <${Forecast} ...${forecast} request=${request} isUncovered=${isUncovered} />
+      <aside class="forecast ${members.some(member => member.resource) ? '' : 'unasked'}" aria-live="polite" aria-label="Predicted decision">
+        ${members.map((member, i) => html`<${Forecast} key=${member.key} ...${forecasts[i]} request=${member} />`)}
+      </aside>
     </form>`;
 }
 
 // --- The fields ------------------------------------------------------------------------------------------------------
 
 function What({ rules, offers, request, set }) {
-  const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
-  const suggestions = [
-    ...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])]),
-  ]
-    .filter(suggestion => suggestion !== '*')
-    .sort();
-  const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
+  const { items } = request;
   const [hadSubject] = useState(Boolean(request.subject)); // The field must not disappear when the user clears it.
-  const about = predictRule(rules, { ...request, actions: [] }).rule;
-  const hint =
-    request.resource && !about
-      ? 'No policy allows you to request this resource.'
-      : suggestions.length > 0 &&
-        html`You may request ${suggestions.slice(0, FEW).map((suggestion, i) => [i > 0 && ', ', html`<code>${shown(suggestion)}</code>`])}${
-          suggestions.length > FEW && ` and ${count(suggestions.length - FEW, 'other resource')}`
-        }.`;
+  const allowsSubjects = items.some(item => predictRule(rules, { ...request, ...item, actions: [] }).rule?.subjects);
+  const add = () =>
+    set('items')([...items, { key: items.at(-1).key + 1, resource: '', actions: items.at(-1).actions, isAdded: true }]);
+  const replace = (item, ...replacements) => set('items')(items.toSpliced(items.indexOf(item), 1, ...replacements));
   return html`
-    <${Field} label="Resource" list="suggestions" class="mono" required placeholder="db/prod/orders" spellcheck="false" hint=${hint}
-      value=${request.resource} onValue=${set('resource')} />
-    <datalist id="suggestions">${suggestions.map(suggestion => html`<option value=${suggestion.replace(/\*$/, '')} />`)}</datalist>
-    <${Actions} known=${served.length > 0 ? served : about && !about.actions ? [] : allowing.flatMap(rule => rule.actions ?? [])} chosen=${request.actions} onValue=${set('actions')} />
-    ${(about?.subjects || request.subject || hadSubject) && html`<${Field} label="Subject" placeholder="yourself" value=${request.subject} onValue=${set('subject')} />`}
+    ${items.map(
+      (item, i) => html`
+      <${Item} key=${item.key} number=${i + 1} rules=${rules} offers=${offers} request=${{ ...request, ...item }}
+        set=${name => value => replace(item, { ...item, [name]: value })} onRemove=${i > 0 && (() => replace(item))} />`,
+    )}
     ${
+      !request.emergency &&
+      items.length < MEMBERS_MAX &&
+      html`<div class="buttons"><${Button} kind="plain small" onClick=${add}>Add another resource<//></div>`
+    }
+    ${(allowsSubjects || request.subject || hadSubject) && html`<${Field} label="Subject" placeholder="yourself" value=${request.subject} onValue=${set('subject')} />`}
+    ${
+      items.length === 1 &&
       rules.some(rule => rule.break_glass) &&
       html`
       <label class="check">
@@ -237,28 +243,61 @@ function What({ rules, offers, request, set }) {
     }`;
 }
 
+/** The fields of one resource. `number` starts at 1. */
+function Item({ number, rules, offers, request, set, onRemove }) {
+  const root = useRef(),
+    suffix = number > 1 ? ` ${number}` : '';
+  useLayoutEffect(() => {
+    if (request.isAdded && !request.resource) root.current.querySelector('input').focus();
+  }, []);
+  const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
+  const suggestions = [
+    ...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])]),
+  ]
+    .filter(suggestion => suggestion !== '*')
+    .sort();
+  const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
+  const about = predictRule(rules, { ...request, actions: [] }).rule;
+  const hint =
+    request.resource && !about
+      ? 'No policy allows you to request this resource.'
+      : number === 1 &&
+        suggestions.length > 0 &&
+        html`You may request ${suggestions.slice(0, FEW).map((suggestion, i) => [i > 0 && ', ', html`<code>${shown(suggestion)}</code>`])}${
+          suggestions.length > FEW && ` and ${count(suggestions.length - FEW, 'other resource')}`
+        }.`;
+  return html`
+    <div class="request-item" ref=${root}>
+      <${Field} label="Resource${suffix}" list="suggestions" class="mono" required placeholder="db/prod/orders" spellcheck="false" hint=${hint}
+        value=${request.resource} onValue=${set('resource')} />
+      ${number === 1 && html`<datalist id="suggestions">${suggestions.map(suggestion => html`<option value=${suggestion.replace(/\*$/, '')} />`)}</datalist>`}
+      <${Actions} label="Action${suffix}" known=${served.length > 0 ? served : about && !about.actions ? [] : allowing.flatMap(rule => rule.actions ?? [])} chosen=${request.actions} onValue=${set('actions')} />
+      ${onRemove && html`<${Button} kind="quiet small" aria-label="Remove resource ${number}" onClick=${onRemove}>Remove<//>`}
+    </div>`;
+}
+
 /** Shows the actions that enforcement points or rules name as buttons, or an input field if there are none. */
-function Actions({ known, chosen, onValue }) {
-  if (known.length === 0) return html`<${TypedActions} chosen=${chosen} onValue=${onValue} />`;
+function Actions({ label, known, chosen, onValue }) {
+  if (known.length === 0) return html`<${TypedActions} label=${label} chosen=${chosen} onValue=${onValue} />`;
   const options = [...new Set([...known, ...chosen])].sort().map(action => [action, plain(action)]);
   const toggle = action =>
     onValue(chosen.includes(action) ? chosen.filter(each => each !== action) : [...chosen, action]);
-  return html`<${Choice} label="Action" options=${options} several isChosen=${action => chosen.includes(action)} onValue=${toggle} />`;
+  return html`<${Choice} label=${label} options=${options} several isChosen=${action => chosen.includes(action)} onValue=${toggle} />`;
 }
 
 /** The field keeps the text as it was typed, because the list of actions omits the separators. */
-function TypedActions({ chosen, onValue }) {
+function TypedActions({ label, chosen, onValue }) {
   const [text, setText] = useState(chosen.join(', '));
   const type = typed => {
     setText(typed);
     onValue(splitActions(typed));
   };
-  return html`<${Field} label="Action" required placeholder="read" spellcheck="false" value=${text} onValue=${type} />`;
+  return html`<${Field} label=${label} required placeholder="read" spellcheck="false" value=${text} onValue=${type} />`;
 }
 
-function HowLong({ rule, request, set }) {
+function HowLong({ forecasts, request, set }) {
   const [other, setOther] = useState(() => (TIMES.includes(request.durationMs) ? null : duration(request.durationMs))); // The typed duration, or null if a preset is selected.
-  const most = rule && !rule.deny ? longest(rule) : Infinity;
+  const most = Math.min(...forecasts.map(({ rule }) => (rule && !rule.deny ? longest(rule) : Infinity)));
   const options = [...TIMES.filter(time => time <= most).map(time => [time, duration(time)]), [OTHER, 'Other']];
   const choose = value => {
     setOther(value === OTHER ? '' : null);
@@ -278,10 +317,10 @@ function HowLong({ rule, request, set }) {
     }`;
 }
 
-function Why({ rule, quicker, request, set }) {
-  const required = rule?.ticket?.required,
-    pattern = (quicker?.rule ?? rule)?.ticket?.pattern,
-    least = rule?.justification?.min_length;
+function Why({ forecasts, request, set }) {
+  const required = forecasts.some(({ rule }) => rule?.ticket?.required),
+    pattern = forecasts.map(({ rule, quicker }) => (quicker?.rule ?? rule)?.ticket?.pattern).find(Boolean),
+    least = Math.max(...forecasts.map(({ rule }) => rule?.justification?.min_length ?? 0));
   return html`
     <${Field} label="Reason" as="textarea" rows="3" required value=${request.justification} onValue=${set('justification')}
       hint="${least ? `At least ${least} characters. ` : ''}Approvers and auditors read this reason." />
@@ -310,9 +349,12 @@ const MISSING = {
     rule.ticket.pattern ? html`A ticket like <code>${plain(exampleOf(rule.ticket.pattern))}</code>` : 'A ticket',
 };
 
-/** Shows how the policies will treat the request. */
-const Forecast = ({ rule, denied, missing, quicker, request, isUncovered }) => html`
-  <aside class="forecast ${request.resource ? '' : 'unasked'}" aria-live="polite" aria-label="Predicted decision">
+/** Shows how the policies will treat one resource of the request. */
+function Forecast({ rule, denied, missing, quicker, request }) {
+  const isUncovered = useIsUncovered(request);
+  return html`
+  <div>
+    ${request.items.length > 1 && request.resource && html`<p class="small"><code>${shown(request.resource)}</code></p>`}
     ${
       !request.resource
         ? html`<h2>Required approvals</h2><p class="soft">Enter a resource to see which approvals the request needs.</p>`
@@ -327,7 +369,8 @@ const Forecast = ({ rule, denied, missing, quicker, request, isUncovered }) => h
       html`
       <p class="warning"><b>No enforcement point covers this resource.</b> A grant might have no effect. Check the spelling of the resource.</p>`
     }
-  </aside>`;
+  </div>`;
+}
 
 const Needs = ({ title, rule, missing }) => html`
   <h3>${title}</h3><ul>${missing.map(name => html`<li>${MISSING[name](rule)}</li>`)}</ul>`;

@@ -2,8 +2,9 @@
 // as the page #/request/ID, which external links open.
 
 import { createContext, html, useContext, useMemo, useState } from './preact.js';
-import { change } from './api.js';
-import { useQuery, useGrant, useGrants } from './data.js';
+import { call } from './api.js';
+import { bundleIdOf, changeMembers, groupByBundle, resourcesOf } from './bundles.js';
+import { useCurrent, useLoaded, useQuery, useGrant, useGrants } from './data.js';
 import { LockNote, useLocks } from './lock_status.js';
 import { Comments, Steps } from './my_access.js';
 import { useValue } from './observable.js';
@@ -43,15 +44,31 @@ function useGroups(me) {
 }
 
 /** Orders requests oldest first, but in turns, so that one user's many requests cannot hide those of other users. */
-function inTurns(grants) {
+function inTurns(requests) {
   const counts = new Map(); // The number of requests so far, by requester.
-  const turns = grants.map(grant => {
-    const n = counts.get(grant.requester) ?? 0;
-    counts.set(grant.requester, n + 1);
-    return { grant, turn: Math.floor(n / TURN) };
+  const turns = requests.map(request => {
+    const { requester } = request.members[0];
+    const n = counts.get(requester) ?? 0;
+    counts.set(requester, n + 1);
+    return { request, turn: Math.floor(n / TURN) };
   });
-  return turns.sort((a, b) => a.turn - b.turn).map(({ grant }) => grant);
+  return turns.sort((a, b) => a.turn - b.turn).map(({ request }) => request);
 }
+
+/** Returns the requests that wait for the user, as [{id, members, decidable}]. The user may decide the `decidable` members of a bundle. */
+const requestsFor = (grants, me, groups) =>
+  groupByBundle(grants)
+    .map(members => ({
+      id: bundleIdOf(members[0]),
+      members,
+      decidable: members.filter(grant => waitsFor(grant, me, groups)),
+    }))
+    .filter(request => request.decidable.length > 0);
+
+/** Returns the result of unusualOf for all members of a request. */
+export const unusualOfAll = (members, me, waiting) => [
+  ...new Map(members.flatMap(grant => unusualOf(grant, me, waiting)).map(finding => [finding[1], finding])).values(),
+];
 
 const ForMe = createContext();
 
@@ -62,7 +79,7 @@ export function WithWaiting({ me, children }) {
   const filter = hasRole(me, 'approver') ? { states: ['PENDING'] } : null;
   const { grants, isComplete, error } = useGrants(filter, grant => grant.state === 'PENDING');
   const waiting = useMemo(
-    () => (groups && isComplete ? inTurns(grants.filter(grant => waitsFor(grant, me, groups)).reverse()) : undefined),
+    () => (groups && isComplete ? inTurns(requestsFor(grants.toReversed(), me, groups)) : undefined),
     [grants, isComplete, me, `${groups}`],
   );
   return html`<${ForMe.Provider} value=${{ waiting, reviews, error }}>${children}<//>`;
@@ -76,12 +93,17 @@ export function OneRequest({ id }) {
   const me = useValue(info),
     groups = useGroups(me),
     { waiting = [] } = useWaiting();
-  const { grant, extendedBy, error } = useGrant(id);
-  const description = useRule(grant ?? {}),
-    isForMe = grant && waitsFor(grant, me, groups);
-  const unusual = isForMe
-    ? unusualOf(grant, me, waiting.filter(each => each.requester === grant.requester).length)
-    : [];
+  const { grant, members: loaded = [], extendedBy, error } = useGrant(id);
+  const bundle = useCurrent(loaded),
+    members = bundle.length > 0 ? bundle : grant ? [grant] : [];
+  const decidable = members.filter(member => waitsFor(member, me, groups)),
+    isForMe = decidable.length > 0;
+  const policies = usePolicies(members);
+  const unusual = unusualOfAll(
+    decidable,
+    me,
+    waiting.filter(each => each.members[0].requester === grant?.requester).length,
+  );
   const isOpen = grant && !grant.ended_ms,
     locks = useLocks(isOpen ? [grant] : []),
     lock = isOpen ? locks.get(grant.id) : undefined;
@@ -89,7 +111,7 @@ export function OneRequest({ id }) {
     ? html`<${Badge} tone="open">${STATES[grant.state]}, but locked<//>`
     : grant && html`<${Badge} tone=${grant.state === 'ACTIVE' ? 'accent' : 'plain'}>${STATES[grant.state]}<//>`;
   return html`
-    <${PageHead} title=${grant && grant.state !== 'PENDING' ? 'Grant' : 'Request'} lead=${state} />
+    <${PageHead} title=${grant && grant.state !== 'PENDING' && !isForMe ? 'Grant' : 'Request'} lead=${isForMe && members.length > 1 ? null : state} />
     <${Failure} error=${error} />
     ${error?.code === 'not_found' && html`<p><a class="button" href=${link('evidence', id)}>Search the audit log</a></p>`}
     ${!grant && !error && html`<${Loading} />`}
@@ -97,14 +119,21 @@ export function OneRequest({ id }) {
       grant &&
       html`
       <div class="card">
-        <${RequestDetails} grant=${grant} description=${description} unusual=${unusual} />
+        <${RequestDetails} members=${isForMe ? members : [grant]} decidable=${decidable} policies=${policies} unusual=${unusual} />
         <${LockNote} lock=${lock} />
         ${
           isForMe
-            ? html`<${Decision} grant=${grant} />`
+            ? html`<${Decision} grants=${decidable} />`
             : html`<${Outcome} grant=${grant} extendedBy=${extendedBy} me=${me} />`
         }
       </div>`
+    }
+    ${
+      grant &&
+      !isForMe &&
+      members.length > 1 &&
+      html`
+      <section><h2>Requested together with</h2><${GrantRows} grants=${members.filter(member => member.id !== id)} /></section>`
     }`;
 }
 
@@ -128,15 +157,17 @@ function Outcome({ grant, extendedBy, me }) {
 }
 
 /** Returns the description of the rule that allowed the request, unless its policy has changed since. */
-export function ruleDescription(policies, { policy, policy_version, rule }) {
+function ruleDescription(policies, { policy, policy_version, rule }) {
   const found = policies?.find(each => each.name === policy && each.version === policy_version);
   return found?.rules.find(each => each.name === rule)?.description;
 }
 
-function useRule(grant) {
+/** Returns the policies that allowed the grants, or undefined while loading. */
+function usePolicies(grants) {
+  const names = [...new Set(grants.flatMap(grant => grant.policy ?? []))];
   // Names are sorted, so an exact match precedes the longer names with this prefix.
-  const { response } = useQuery(grant.policy && 'Policies/List', { prefix: grant.policy, page_size: 1 });
-  return ruleDescription(response?.policies, grant);
+  const load = options => Promise.all(names.map(prefix => call('Policies/List', { prefix, page_size: 1 }, options)));
+  return useLoaded(names.join(), load).response?.flatMap(response => response.policies ?? []);
 }
 
 /** Shows the outcome of a request that is no longer waiting. */
@@ -151,14 +182,44 @@ export function Coverage({ grant }) {
   return html`<p class="uncovered" aria-live="polite">${response?.uncovered && 'No enforcement point covers this resource'}</p>`;
 }
 
-/**
- * Shows the requester, actions, resource and reason of a request, and the `description` of its rule. `unusual` is the result of unusualOf.
- * `isOver` is true if the request no longer waits for this user.
- */
-export function RequestDetails({ grant: listed, description, unusual, isOver = false }) {
-  // The queue keeps the last pending state of a request that has left it.
-  const grant = useGrant(isOver && listed.id).grant ?? listed;
+const describeRule = grant =>
+  grant.policy
+    ? html`${shown(grant.rule)}<span class="soft"> of ${shown(grant.policy)}</span>`
+    : 'none: no policy exists';
+
+const describeAccess = grant => html`
+  ${plain(grant.actions.join(', '))} <span class="soft">on</span> <a href=${link('request', grant.id)}>${shown(grant.resource)}</a>`;
+
+/** Shows one member of a bundle. `isExcluded` is true if the user's decision does not apply to it. */
+function Member({ grant, description, isExcluded }) {
   const isPending = grant.state === 'PENDING';
+  return html`
+    <li>
+      <div class="member-head">
+        <span>${describeAccess(grant)}</span>
+        ${!isPending ? html`<${Badge}>${OUTCOMES[grant.state]}<//>` : isExcluded && html`<${Badge}>Not your decision<//>`}
+      </div>
+      <p class="soft small">Rule ${describeRule(grant)}${description && html`: ${shown(description)}`}</p>
+      ${(!grant.automatic || grant.needs_manual_approval) && html`<${Steps} grant=${grant} />`}
+      ${isPending && html`<${Coverage} grant=${grant} />`}
+    </li>`;
+}
+
+/**
+ * Shows the requester, actions, resources, reason and rules of a request. `members` is one grant or the members of a bundle, of which
+ * the user may decide those in `decidable`. `unusual` is the result of unusualOf. `isOver` is true if the request no longer waits for
+ * this user.
+ */
+export function RequestDetails({ members: listed, decidable, policies, unusual, isOver = false }) {
+  // The queue keeps the last pending state of a request that has left it.
+  const current = useCurrent(isOver ? listed : []),
+    members = isOver ? current : listed;
+  const isDecidable = member => decidable.some(each => each.id === member.id);
+  const grant = members.find(isDecidable) ?? members[0],
+    isBundle = members.length > 1;
+  const isPending = grant.state === 'PENDING',
+    description = !isBundle && ruleDescription(policies, grant);
+  const omitted = decidable.length > 0 && grant.bundle_size - members.length;
   const facts = [
     ['Starts', grant.not_before_ms > now() && !grant.ended_ms && moment(grant.not_before_ms)],
     ['Expires', grant.deadline_ms && !grant.ended_ms && moment(grant.deadline_ms)],
@@ -171,11 +232,10 @@ export function RequestDetails({ grant: listed, description, unusual, isOver = f
     ['Bound to', grant.binding?.networks?.length > 0 && shown(grant.binding.networks.join(', '))],
     ['Extends', grant.extends && html`<a href=${link('request', grant.extends)}>another grant</a>`],
     ['Rule description', description && shown(description)],
+    ['Rule', !isBundle && describeRule(grant)],
     [
-      'Rule',
-      grant.policy
-        ? html`${shown(grant.rule)}<span class="soft"> of ${shown(grant.policy)}</span>`
-        : 'none: no policy exists',
+      'Also requested',
+      omitted > 0 && html`<a href=${link('request', grant.id)}>${count(omitted, 'resource')}, no longer pending</a>`,
     ],
     [
       'Requested',
@@ -201,17 +261,23 @@ export function RequestDetails({ grant: listed, description, unusual, isOver = f
   return html`
     <div class="access-head">
       <h2><b>${person(grant.requester)}</b> <span class="soft">${isPending ? 'requests' : 'requested'}</span>
-        ${' '}${plain(grant.actions.join(', '))} <span class="soft">on</span>
-        ${' '}<a href=${link('request', grant.id)}>${shown(grant.resource)}</a></h2>
+        ${' '}${isBundle ? count(members.length, 'resource') : describeAccess(grant)}</h2>
       ${
         isOver
           ? html`<${Decided} id=${grant.id} />`
           : grant.state === 'ACTIVE'
             ? html`<${Countdown} until=${grant.deadline_ms} />`
-            : html`<b>${duration(durationMsOf(grant))}</b>`
+            : html`<b>${duration(Math.max(...(isBundle ? decidable : members).map(durationMsOf)))}</b>`
       }
     </div>
-    ${isPending && html`<${Coverage} grant=${grant} />`}
+    ${
+      isBundle
+        ? html`<ul class="members">${members.map(
+            member =>
+              html`<${Member} key=${member.id} grant=${member} description=${ruleDescription(policies, member)} isExcluded=${!isDecidable(member)} />`,
+          )}</ul>`
+        : isPending && html`<${Coverage} grant=${grant} />`
+    }
     <blockquote tabindex="0">${shown(grant.justification)}</blockquote>
     ${
       unusual.length > 0 &&
@@ -219,40 +285,47 @@ export function RequestDetails({ grant: listed, description, unusual, isOver = f
       <ul class="unusual" aria-label="Why this request is unusual">${unusual.map(([word, sentence]) => html`<li><b>${word}.</b> ${sentence}</li>`)}</ul>`
     }
     <${Facts} of=${facts} />
-    ${(!grant.automatic || awaitsLogin(grant)) && html`<${Steps} grant=${grant} />`}
-    <${Comments} grants=${[grant]} />`;
+    ${!isBundle && (!grant.automatic || awaitsLogin(grant)) && html`<${Steps} grant=${grant} />`}
+    <${Comments} grants=${members} />`;
 }
 
 // --- Deciding --------------------------------------------------------------------------------------------------------
 
 /** Shows a lasting warning if the request cannot be decided, for example because another approver decided first. */
-function reportNotApplied(grant, error) {
+function reportNotApplied(grants, error) {
   if (error.code !== 'failed_precondition') throw error;
   warn(
-    `Your decision on ${plainPerson(grant.requester)}'s request for ${grant.resource} was not applied: ${error.message}`,
+    `Your decision on ${plainPerson(grants[0].requester)}'s request for ${resourcesOf(grants)} was not applied: ${error.message}`,
   );
 }
 
-/** Describes the result of an approval, and names the subject. */
-function describeApproved(grant) {
-  const subject = plainPerson(grant.subject);
-  const approved = `Approved${grant.approved_duration_ms ? ` for ${duration(grant.approved_duration_ms)}` : ''}`;
-  if (awaitsLogin(grant)) return `${approved}. Access starts when ${subject} logs in for the first time`;
-  if (grant.state === 'PENDING') return `${approved}. More approvals are required before ${subject} has access`;
+/** Describes the result of an approval, and names the subject and a shortened duration. */
+function describeApproved(grants) {
+  const [grant] = grants,
+    subject = plainPerson(grant.subject);
+  const durations = new Set(grants.map(each => each.approved_duration_ms));
+  const approved = `Approved${durations.size === 1 && grant.approved_duration_ms ? ` for ${duration(grant.approved_duration_ms)}` : ''}`;
+  const pending = grants.filter(each => each.state === 'PENDING');
+  if (grants.every(awaitsLogin)) return `${approved}. Access starts when ${subject} logs in for the first time`;
+  if (pending.length > 0)
+    return `${approved}. More approvals are required before ${subject} has access to ${resourcesOf(pending)}`;
   if (grant.extends) return `${approved}. The access of ${subject} continues until ${moment(grant.deadline_ms)}`;
   return `${approved}. Access starts ${grant.state === 'APPROVED' ? `at ${moment(grant.not_before_ms)}` : 'now'} for ${subject}`;
 }
 
-/** The Approve and Deny buttons. Enter in the comment field decides nothing, because the comment may explain a denial. */
-export function Decision({ grant, isOver = false }) {
+/**
+ * The Approve and Deny buttons, which decide exactly these `grants` of one request. Enter in a field decides nothing, because the
+ * comment may explain a denial.
+ */
+export function Decision({ grants, isOver = false }) {
   const [comment, setComment] = useState(''),
     [shorter, setShorter] = useState('');
   const shorterMs = parseDuration(shorter);
   const decide = async (method, fields, outcomeOf) => {
-    const response = await change(method, { grant_id: grant.id, comment, ...fields }).catch(error =>
-      reportNotApplied(grant, error),
+    const after = await changeMembers(method, grants, { comment, ...fields }).catch(error =>
+      reportNotApplied(grants, error),
     );
-    if (response) notify(outcomeOf(response.grant));
+    if (after) notify(outcomeOf(after));
   };
   const approve = useAction(() => {
     if (shorter.trim() && !shorterMs)
@@ -262,10 +335,10 @@ export function Decision({ grant, isOver = false }) {
     return decide('Grants/Approve', shorterMs > 0 && { duration_ms: shorterMs }, describeApproved);
   });
   const deny = useAction(() =>
-    decide('Grants/Deny', {}, () => `Denied the request of ${plainPerson(grant.requester)}`),
+    decide('Grants/Deny', {}, () => `Denied the request of ${plainPerson(grants[0].requester)}`),
   );
   return html`
-    <${History} name=${grant.subject} besides=${grant.id} />
+    <${History} name=${grants[0].subject} besides=${bundleIdOf(grants[0])} />
     <div class="decision">
       <${Field} label="Comment" placeholder="Comment for the requester" value=${comment} onValue=${setComment} disabled=${isOver} data-key="c" />
       <${Field} label="Shorten to" placeholder="Shorten to, such as 30m" spellcheck="false" value=${shorter} onValue=${setShorter} disabled=${isOver} data-key="s" />
@@ -291,17 +364,20 @@ function History({ name, besides }) {
  */
 function Others({ name, besides }) {
   const { grants, isComplete, error } = useGrants({ subject: name }, grant => grant.subject === name);
-  const others = grants?.filter(grant => grant.id !== besides) ?? [];
+  const others = grants?.filter(grant => bundleIdOf(grant) !== besides) ?? [];
   const denied = others.filter(grant => grant.state === 'DENIED').length;
   if (!isComplete) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   if (others.length === 0) return html`<p class="soft">No other grants.</p>`;
   return html`
     <p class="soft">${count(others.length, 'other grant')}${denied > 0 && `, ${denied.toLocaleString('en')} of them denied`}</p>
-    <ul class="rows">${others.slice(0, HISTORY).map(
-      grant => html`
-      <li key=${grant.id}>
-        <span class="row-main"><${Resource} grant=${grant} /></span>
-        <span class="soft">${ago(grant.requested_ms)}</span><${Badge}>${STATES[grant.state]}<//>
-      </li>`,
-    )}</ul>`;
+    <${GrantRows} grants=${others.slice(0, HISTORY)} />`;
 }
+
+const GrantRows = ({ grants }) => html`
+  <ul class="rows">${grants.map(
+    grant => html`
+    <li key=${grant.id}>
+      <span class="row-main"><${Resource} grant=${grant} /></span>
+      <span class="soft">${ago(grant.requested_ms)}</span><${Badge}>${STATES[grant.state]}<//>
+    </li>`,
+  )}</ul>`;
