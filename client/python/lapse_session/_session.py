@@ -247,7 +247,8 @@ class Session:
     def _add_job(self, job: concurrent.futures.Future[Any]) -> None:
         """Keeps this session and the enclosing ones open until the job is done."""
         # After a termination, the tasks that the block has awaited can still start jobs while they unwind.
-        if self._task or (self.termination and not self._is_closed):
+        # Tracked tasks can also start jobs after the block has exited.
+        if self._task or (not self._is_closed and (self.termination or any(self._jobs.copy().values()))):
             self._jobs[job] = False
             job.add_done_callback(self._remove_job)
         if self._outer:

@@ -201,6 +201,28 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await sessions, ["AGENT_LOST"])
         await self.assert_revocation_is_enforced()
 
+    async def test_G5_a_session_lasts_until_the_thread_of_a_tracked_task_has_finished(self):
+        sessions = await self.open_sessions(1)
+        has_exited, started, released = asyncio.Event(), threading.Event(), threading.Event()
+        self.addCleanup(released.set)
+
+        async def export():
+            await has_exited.wait()
+            await asyncio.to_thread(lambda: (started.set(), released.wait()))
+
+        async with self.client.session(**self.access, action="read") as session:
+            session.track(asyncio.create_task(export()))
+        has_exited.set()
+        await wait_until("the thread runs", started.is_set)
+        self.client._terminate_all("AGENT_LOST", "")
+        self.assertEqual(await sessions, ["AGENT_LOST"])
+        for _ in range(100):  # Without the thread, the session would close within a few iterations of the loop.
+            await asyncio.sleep(0)
+        self.assertIn(session.name, self.client._sessions)
+        released.set()
+        await wait_until("the session is closed", lambda: not self.client._sessions)
+        await self.assert_revocation_is_enforced()
+
     async def test_G5_a_termination_cancels_queued_jobs_and_tracked_tasks(self):
         sessions = await self.open_sessions(1)
         pool, released, calls = concurrent.futures.ThreadPoolExecutor(1), threading.Event(), []
