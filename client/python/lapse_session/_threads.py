@@ -23,7 +23,13 @@ def track_jobs(loop: asyncio.AbstractEventLoop) -> None:
         to_thread = importlib.import_module("anyio.to_thread")
     except ImportError:
         return
-    _wrap(to_thread, "run_sync", _run_sync)
+    if hasattr(to_thread, "get_async_backend"):
+        # The backend also receives the calls of a program that has already imported run_sync by name.
+        _wrap(to_thread.get_async_backend("asyncio"), "run_sync_in_worker_thread", _run_sync)
+    elif hasattr(to_thread, "get_asynclib"):  # In anyio 3, the backend is a module.
+        _wrap(to_thread.get_asynclib("asyncio"), "run_sync_in_worker_thread", _run_sync)
+    else:
+        _wrap(to_thread, "run_sync", _run_sync)
 
 
 def _wrap(owner: object, name: str, wrapper: Callable[..., Any], *arguments: object) -> None:
@@ -79,6 +85,6 @@ async def _run_sync(
     job: concurrent.futures.Future[None] = concurrent.futures.Future()
     session._add_job(job)
     try:
-        return await original(_run_job, job, func, *args, **options)
+        return await original(functools.partial(_run_job, job, func), *args, **options)
     finally:
         job.cancel()

@@ -111,7 +111,7 @@ async def serve_websocket(scope, receive, send):
 
 
 def create_starlette():
-    import anyio.to_thread
+    from anyio.to_thread import run_sync  # This name is bound before the package installs its wrappers.
     from starlette.applications import Starlette
     from starlette.requests import Request
     from starlette.responses import Response, StreamingResponse
@@ -119,9 +119,7 @@ def create_starlette():
     async def websocket(socket):
         await serve_websocket(socket.scope, socket.receive, socket.send)
 
-    handlers = create_handlers(
-        Response, StreamingResponse, lambda *call: anyio.to_thread.run_sync(*call, abandon_on_cancel=True)
-    )
+    handlers = create_handlers(Response, StreamingResponse, lambda *call: run_sync(*call, abandon_on_cancel=True))
     if FRAMEWORK == "starlette":
         from starlette.routing import Route, WebSocketRoute
 
