@@ -1,8 +1,7 @@
 #include "proto/grant/token.h"
 
-#include <openssl/sha.h>
-
 #include "base/base64.h"
+#include "base/sha256.h"
 
 bool token_has_prefix(struct slice text)
 {
@@ -15,5 +14,6 @@ bool token_hash(struct slice text, uint8_t sha256[TOKEN_HASH_BYTES])
     if (text.len != TOKEN_LENGTH || !token_has_prefix(text) ||
         !base64url_is_valid(slice_of(text.data + prefix_len, text.len - prefix_len)))
         return false;
-    return SHA256(text.data, text.len, sha256) != NULL;
+    sha256_of(&text, 1, sha256);
+    return true;
 }
