@@ -8,6 +8,7 @@ import select
 import signal
 import socket
 import struct
+import time
 
 from tests.support.harness import LAPSE, eventually, free_ports
 from tests.support.proxies import Process, fetch
@@ -46,6 +47,8 @@ class Visit:
             self.status, self.headers, _ = fetch(site.agent_port, endpoint, headers)
             return
         self.status, self.headers = 0, {}
+        # A real proxy waits for a second before it abandons a check, so it cannot do that earlier after a start.
+        time.sleep(max(0, site.started_at + 1 - time.monotonic()))
         site.agent.send(signal.SIGSTOP)
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", site.agent_port)) as check:
             check.request("GET", endpoint, headers=headers)
@@ -113,6 +116,7 @@ ports = {self.port}
             f"{self.name} has one active instance",
             lambda: [each.can_serve for each in self.list_instances()] == [True],
         )
+        self.started_at = time.monotonic()
 
     def restart(self, mode, sig=signal.SIGTERM):
         self.set_mode(mode)

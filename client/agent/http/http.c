@@ -93,8 +93,7 @@ static void mark_caller(const struct agent_http *http, struct caller *caller, bo
 static void note_abandoned_check(const struct agent_http *http, const struct caller *caller)
 {
     if (caller->has_mark && receive_mark_is_passed(caller->fd, http->on_unix, caller->mark))
-        observation_note_loss(agent_decider_observation(http->options.decider),
-                              "a connection was closed before the agent could read its request");
+        observation_note_abandoned(agent_decider_observation(http->options.decider));
 }
 
 static void on_connection(void *arg, struct MHD_Connection *connection, bool is_open)

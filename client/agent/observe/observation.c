@@ -50,6 +50,7 @@ struct observation {
     int64_t reset_ms; /* The boot time at which a reset of the connections began, or 0 if none is in progress. */
     /* The connections must be listed again, because the proxy may have failed open until the listeners started. */
     bool repeats_reset;
+    int64_t repeated_us; /* The boot time at which that listing began, or 0. */
     bool has_lost_check; /* Any connection may have carried a marked check, so the next reset spares none. */
     bool is_stopped;
     atomic_bool awaits_first_check; /* The agent has observed since its first start, and has received no check. */
@@ -223,7 +224,15 @@ void observation_note_subject(struct observation *observation, const char *name)
     CHECK(pthread_mutex_unlock(&observation->lock) == 0);
 }
 
-void observation_note_loss(struct observation *observation, const char *cause)
+/* A proxy abandons a check when its client's connection is closed, which the reset at the start does, or after its
+ * timeout. Until that timeout has passed since the reset, an abandoned check therefore leaves no connection open. */
+static bool is_covered_by_first_reset(const struct observation *observation, int64_t now_us)
+{
+    return observation->repeats_reset ||
+           (observation->repeated_us != 0 && now_us - observation->repeated_us < CHECK_TIMEOUT_US);
+}
+
+static void note_loss(struct observation *observation, const char *cause, bool is_abandoned)
 {
     if (!observation_is_active(observation))
         return;
@@ -235,7 +244,8 @@ void observation_note_loss(struct observation *observation, const char *cause)
             save_state(observation);
         report_state(observation);
     }
-    observation->has_lost_check |= observed_resources_mark_unswitched(&observation->resources, now_us / 1000);
+    if (!is_abandoned || !is_covered_by_first_reset(observation, now_us))
+        observation->has_lost_check |= observed_resources_mark_unswitched(&observation->resources, now_us / 1000);
     guard_record_gap(observation->guard, REASON_CHECKS_LOST, observation->running_us - CHECK_TIMEOUT_US);
     if (now_us >= observation->loss_log_us) {
         log_warn("observed checks were lost, so the denials are incomplete, and locks of subjects exit with code 7",
@@ -243,6 +253,16 @@ void observation_note_loss(struct observation *observation, const char *cause)
         observation->loss_log_us = now_us + LOSS_LOG_US;
     }
     CHECK(pthread_mutex_unlock(&observation->lock) == 0);
+}
+
+void observation_note_loss(struct observation *observation, const char *cause)
+{
+    note_loss(observation, cause, false);
+}
+
+void observation_note_abandoned(struct observation *observation)
+{
+    note_loss(observation, "a connection was closed before the agent could read its request", true);
 }
 
 void observation_set_maps(struct observation *observation, const struct agent_maps *maps)
@@ -275,6 +295,8 @@ static void begin_reset(struct observation *observation, int64_t now_ms)
     observation->reset_ms = now_ms;
     if (!observation->repeats_reset)
         observation->quiet_ms = min_i64(2 * observation->quiet_ms, QUIET_MS_MAX);
+    else
+        observation->repeated_us = now_ms * 1000;
     observation->repeats_reset = false;
     CHECK(pthread_mutex_unlock(&observation->lock) == 0);
 }

@@ -36,6 +36,8 @@ void observation_note_subject(struct observation *observation, const char *name)
 /* Records that a proxy has sent or dropped a check that the agent will never decide. While a resource is observed, this
  * is a gap in the denials, and makes the list of subjects incomplete. `cause` is logged. */
 void observation_note_loss(struct observation *observation, const char *cause);
+/* Like observation_note_loss, for a check over HTTP whose connection the proxy has closed before the agent read it. */
+void observation_note_abandoned(struct observation *observation);
 /* Ends the observation of switched resources, and closes their connections first. Call it on the main thread, first
  * between the start of the listeners and connections_start, and then every OBSERVATION_TICK_MS. */
 void observation_tick(struct observation *observation);
