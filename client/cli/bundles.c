@@ -43,16 +43,27 @@ static bool find_runs(const struct cli *cli, struct flag_runs *resources, struct
             runs->ends[runs->n] = runs->n == 0 ? 0 : runs->ends[runs->n - 1];
             runs->n++;
         }
-        runs->ends[runs->n - 1] += count_values(value->text);
+        runs->ends[runs->n - 1] += runs == resources ? 1 : count_values(value->text);
         previous = runs;
     }
     return true;
 }
 
+/* Unlike cli_list(), it does not split a value at commas, so that one value never names a second resource. */
+static size_t copy_resources(const struct cli *cli, char ***resources)
+{
+    size_t n = 0;
+    *resources = mem_calloc((size_t)cli->flags.n_values + 1, sizeof **resources);
+    for (int i = 0; i < cli->flags.n_values; i++)
+        if (strcmp(cli->flags.values[i].flag->name, "resource") == 0)
+            CHECK(((*resources)[n++] = strdup(cli->flags.values[i].text)) != NULL);
+    return n;
+}
+
 int bundle_items_parse(struct cli *cli, struct bundle_items *items)
 {
     struct flag_runs resources = {0}, actions = {0};
-    items->n_resources = cli_list(cli, "resource", &items->resources);
+    items->n_resources = copy_resources(cli, &items->resources);
     items->n_actions = cli_list(cli, "action", &items->actions);
     if (items->n_resources == 0 || items->n_resources > LIMIT_BUNDLE_MEMBERS || !find_runs(cli, &resources, &actions))
         return cli_usage_error(cli, "a request must have 1 to %u resources, but this one has %zu", LIMIT_BUNDLE_MEMBERS,

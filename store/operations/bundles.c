@@ -11,6 +11,7 @@
 
 #include "proto/model.h"
 #include "proto/policy/admin_roles.h"
+#include "store/lookup/extensions.h"
 #include "store/lookup/grant_state.h"
 #include "store/lookup/rules.h"
 #include "store/operations/apply_approve.h"
@@ -250,6 +251,31 @@ static bool is_skipped(const struct apply *apply, struct grant_id id)
     return apply->command->type == COMMAND_DENY && state != GRANT_PENDING;
 }
 
+/* Returns an active grant of the member's series of extensions, or else the member. */
+static struct grant_id find_active_in_series(const struct apply *apply, struct grant_id id)
+{
+    uint32_t others[LIMIT_EXTENSIONS];
+    const uint32_t slot = slot_find(apply->store, id);
+    for (uint32_t i = 0, n = slot == 0 ? 0 : extension_others(apply, slot, others); i < n; i++)
+        if (state_at(apply->store, others[i], apply->now_ms) == GRANT_ACTIVE)
+            return store_record(apply->store, others[i])->id;
+    return id;
+}
+
+/* Replaces each member whose access another grant of its series provides, so that COMPLETE ends that access too. If no
+ * member is active, the pending and the denied extensions stay, because the call then only withdraws a request. */
+static void follow_extensions(const struct apply *apply, struct grant_id *ids, uint32_t n)
+{
+    bool has_active = false;
+    for (uint32_t i = 0; i < n; i++)
+        has_active |= member_state(apply, ids[i]) == GRANT_ACTIVE;
+    for (uint32_t i = 0; i < n; i++) {
+        const int state = member_state(apply, ids[i]);
+        if (state != GRANT_ACTIVE && (has_active || state == GRANT_EXPIRED))
+            ids[i] = find_active_in_series(apply, ids[i]);
+    }
+}
+
 /* Runs the command for one member. COMPLETE becomes CANCEL for a member that has not started. */
 static lapse_result apply_to_member(const struct apply *whole, struct grant_id id, bool is_dry_run)
 {
@@ -272,9 +298,12 @@ static lapse_result change_members(struct apply *apply)
     struct grant_id ids[LIMIT_BUNDLE_MEMBERS], selected[LIMIT_BUNDLE_MEMBERS];
     const uint32_t n_ids = read_ids(apply->command, ids);
     uint32_t n = 0;
+    memcpy(selected, ids, n_ids * sizeof ids[0]);
+    if (apply->command->type == COMMAND_COMPLETE)
+        follow_extensions(apply, selected, n_ids);
     for (uint32_t i = 0; i < n_ids; i++)
-        if (!is_skipped(apply, ids[i]))
-            selected[n++] = ids[i];
+        if (!is_skipped(apply, selected[i]))
+            selected[n++] = selected[i];
     if (n == 0) /* The handler reports why the first member cannot be changed. */
         selected[n++] = ids[0];
     for (uint32_t i = 0; i < n; i++)

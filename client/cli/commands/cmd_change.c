@@ -293,6 +293,29 @@ static lapse_result drop_unreadable(struct cli *cli, const struct lapse_end_args
     return lapse_cancel(cli->client, args, cli->timeout_ms, done, error);
 }
 
+/* Gives up the other members that `done` lists, because the caller could not read them before it dropped the first. */
+static lapse_result drop_other_members(struct cli *cli, struct lapse_mutation *done, struct lapse_error *error)
+{
+    const char *ids[LIMIT_BUNDLE_MEMBERS];
+    struct lapse_end_args args = {.grant_id = done->grant.id, .reason = cli_text(cli, "reason"), .more_grant_ids = ids};
+    bool has_live = false;
+    for (size_t i = 0; i < done->n_members && args.n_more_grant_ids < ARRAY_LEN(ids); i++) {
+        const struct lapse_grant *member = &done->members[i];
+        has_live |= member->state == LAPSE_STATE_PENDING || member->state == LAPSE_STATE_APPROVED ||
+                    member->state == LAPSE_STATE_ACTIVE;
+        if (strcmp(member->id, done->grant.id) != 0)
+            ids[args.n_more_grant_ids++] = member->id;
+    }
+    if (!has_live)
+        return lapse_ok();
+    struct lapse_mutation all;
+    const lapse_result result = lapse_complete(cli->client, &args, cli->timeout_ms, &all, error);
+    lapse_mutation_free(done);
+    if (lapse_is_ok(result))
+        *done = all;
+    return result;
+}
+
 /* Cancels a grant that has not begun, or completes an active grant. For several members, Complete does both. */
 static int cmd_drop(struct cli *cli)
 {
@@ -311,12 +334,17 @@ static int cmd_drop(struct cli *cli)
         state == LAPSE_STATE_PENDING || state == LAPSE_STATE_APPROVED || state == LAPSE_STATE_CANCELLED;
     if (!lapse_is_ok(result) && result.code != LAPSE_PERMISSION_DENIED)
         return cli_fail(&error);
-    if (selected.n == 1 && !lapse_is_ok(result))
+    if (selected.n == 1 && !lapse_is_ok(result)) {
         result = drop_unreadable(cli, &args, &done, &error);
-    else if (selected.n == 1 && cancels)
+        if (lapse_is_ok(result) && !cli_given(cli, "only"))
+            result = drop_other_members(cli, &done, &error);
+    } else if (selected.n == 1 && cancels) {
         result = lapse_cancel(cli->client, &args, cli->timeout_ms, &done, &error);
-    else
+    } else {
         result = lapse_complete(cli->client, &args, cli->timeout_ms, &done, &error);
+    }
+    if (result.code == LAPSE_PERMISSION_DENIED && selected.n > (size_t)cli->n_operands)
+        (void)cstr_append(error.message, sizeof error.message, "; to drop only this member, add --only");
     lapse_grant_view_free(&selected.view);
     return report_mutation(cli, result, &done, &error);
 }

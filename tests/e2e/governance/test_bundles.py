@@ -49,6 +49,10 @@ def request(cluster, flags, code=0):
     return output.split() if code == 0 else output
 
 
+def repeat(prefix, names):
+    return " ".join(f"--resource {prefix}{name}" for name in names)
+
+
 def members(cluster, grant):
     return json.loads(cluster.output("dev1", "get", grant, "--output", "json"))["members"]
 
@@ -62,7 +66,7 @@ def notes(chat, resource):
 
 
 def test_resources_are_requested_announced_approved_extended_and_dropped_together(cluster, chat):
-    ids = request(cluster, "--resource db/orders,db/users --action read --resource host/web1 --action sudo")
+    ids = request(cluster, "--resource db/orders --resource db/users --action read --resource host/web1 --action sudo")
     assert [(each["id"], each["resource"], each["actions"], each["rule"]) for each in members(cluster, ids[2])] == [
         (ids[0], "db/orders", ["read"], "databases"),
         (ids[1], "db/users", ["read"], "databases"),
@@ -93,8 +97,8 @@ def test_resources_are_requested_announced_approved_extended_and_dropped_togethe
 def test_a_refused_resource_is_named_and_nothing_is_requested(cluster):
     assert "host/web2: " in request(cluster, "--resource logs/a --resource host/web2 --action read", code=2)
     assert cluster.output("operator", "list", "--resource", "logs/a", "--output", "id") == ""
-    nine = ",".join(f"logs/{i}" for i in range(9))
-    assert "1 to 8 resources" in request(cluster, f"--resource {nine} --action read", code=64)
+    assert "1 to 8 resources" in request(cluster, repeat("logs/", range(9)) + " --action read", code=64)
+    assert "%2C" in request(cluster, "--resource logs/a,logs/b --action read", code=64)
     assert "cannot match" in request(cluster, "--resource db/a --action read --resource db/b", code=64)
     with pytest.raises(grpc.RpcError, match="more"):
         more = [{"resource": f"logs/{i}"} for i in range(8)]
@@ -103,7 +107,7 @@ def test_a_refused_resource_is_named_and_nothing_is_requested(cluster):
 
 def test_one_id_approves_one_member_and_denies_the_rest(cluster):
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        waiting = pool.submit(request, cluster, "--resource db/w/a,db/w/b,db/w/c,db/w/d --action read --wait", code=2)
+        waiting = pool.submit(request, cluster, repeat("db/w/", "abcd") + " --action read --wait", code=2)
         listed = "list", "--resource", "db/w/*", "--output", "id"
         ids = sorted(eventually("the request exists", lambda: cluster.output("oncall", *listed).split()))
         try:
@@ -117,8 +121,18 @@ def test_one_id_approves_one_member_and_denies_the_rest(cluster):
     assert states(cluster, ids[0]) == ["ACTIVE", "CANCELLED", "DENIED", "DENIED"]
 
 
+def test_a_locked_user_drops_all_members(cluster):
+    ids = request(cluster, "--resource logs/k --resource logs/l --resource db/k --action read")
+    cluster.output("operator", "lock", "subject", "user:dev1", "--reason", "laptop lost")
+    try:
+        cluster.output("dev1", "drop", ids[0])
+    finally:
+        cluster.output("operator", "unlock", "subject:user:dev1")
+    assert states(cluster, ids[0]) == ["COMPLETED", "COMPLETED", "CANCELLED"]
+
+
 def test_only_complete_ends_several_members(cluster):
-    first, second = request(cluster, "--resource logs/x,logs/y --action read")
+    first, second = request(cluster, "--resource logs/x --resource logs/y --action read")
     for method in ("Revoke", "Cancel"):
         with pytest.raises(grpc.RpcError, match="only Complete"):
             cluster.grants("dev1", method, grant_id=first, more_grant_ids=[second])
@@ -131,5 +145,5 @@ def test_below_level_seven_the_request_is_refused_with_the_cause():
         init = aged_state.init_at_previous_level
 
     with OlderCluster(nodes=1) as older:
-        assert "requires feature level 7" in request(older, "--resource db/a,db/b --action read", code=10)
+        assert "requires feature level 7" in request(older, "--resource db/a --resource db/b --action read", code=10)
         assert older.output("operator", "list", "--output", "id") == ""

@@ -73,7 +73,7 @@ export function Lock() {
       <${Preview} target=${named} ...${named.found && of(named.found.name)} />
       ${existing && html`<p class="unusual" role="status"><b>Already ${describeLock(existing)}.</b> A shorter lock does not replace this one.</p>`}
       <${Choice} label="Until" options=${TIMES} isChosen=${ms => ms === forMs} onValue=${setFor} />
-      <${Field} label="Reason" required placeholder="Shown to users who are denied access" value=${reason} onValue=${setReason} />
+      <${Field} label="Reason" required placeholder=${kind === 'LOCK_RESOURCE' ? 'Shown to users who are denied access' : 'Kept in the audit log'} value=${reason} onValue=${setReason} />
       <${Failure} error=${error} />
       <div class="buttons"><${Button} kind="danger" type="submit" busy=${busy}>Lock now<//></div>
     </form>

@@ -230,6 +230,36 @@ Test(bundles, extensions_form_a_new_bundle_that_ends_with_the_old_one)
     store_free(store);
 }
 
+Test(bundles, dropping_ends_the_extension_of_an_expired_member)
+{
+    struct store *store = team_store();
+    fixture_must(store, request_for(FIRST, S("logs/a db/orders")), T0);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, FIRST + 1, "user:a1"), T0 + 30000);
+    fixture_must(store, extension_of(SECOND, NUMBERS(FIRST, FIRST + 1)), T0 + 30000);
+    fixture_must(store, about(COMMAND_COMPLETE, "user:req1", NUMBERS(FIRST, FIRST + 1)), T0 + 70000);
+    expect_eq(fixture_state(store, FIRST + 1), GRANT_COMPLETED);
+    expect_eq(fixture_state(store, SECOND), GRANT_COMPLETED);
+    expect_eq(fixture_state(store, SECOND + 1), GRANT_CANCELLED);
+    store_free(store);
+}
+
+Test(bundles, dropping_ends_the_predecessor_of_a_pending_extension_unless_it_only_withdraws)
+{
+    enum { THIRD = 3 * LIMIT_BUNDLE_MEMBERS };
+    struct store *store = team_store();
+    fixture_must(store, request_for(FIRST, S("logs/a db/orders host/web1")), T0);
+    fixture_must(store, about(COMMAND_APPROVE, "user:a1", NUMBERS(FIRST + 1, FIRST + 2)), T0);
+    fixture_must(store, extension_of(SECOND, NUMBERS(FIRST + 1, FIRST + 2)), T0);
+    fixture_must(store, about(COMMAND_COMPLETE, "user:req1", NUMBERS(SECOND, SECOND + 1)), T0);
+    expect_states(store, GRANT_ACTIVE, GRANT_ACTIVE, GRANT_ACTIVE);
+    fixture_must(store, extension_of(THIRD, NUMBERS(FIRST, FIRST + 1, FIRST + 2)), T0);
+    fixture_must(store, fixture_about(COMMAND_DENY, THIRD + 2, "user:b1"), T0);
+    fixture_must(store, about(COMMAND_COMPLETE, "user:req1", NUMBERS(THIRD, THIRD + 1, THIRD + 2)), T0);
+    expect_states(store, GRANT_COMPLETED, GRANT_COMPLETED, GRANT_COMPLETED);
+    expect_eq(fixture_state(store, THIRD + 1), GRANT_CANCELLED);
+    store_free(store);
+}
+
 static void expect_level_seven(struct command command)
 {
     struct buf bytes;

@@ -581,6 +581,26 @@ Test(presenters, the_extensions_of_a_gateway_do_not_count_as_requests)
     }
 }
 
+Test(presenters, a_gateway_cannot_extend_a_grant_that_an_approver_has_shortened)
+{
+    struct store *store = store_with_gateway();
+    struct command approval = fixture_about(COMMAND_APPROVE, 2, "user:app1");
+    const struct command extension = {.type = COMMAND_REQUEST,
+                                      .principal = S(GATEWAY),
+                                      .request = {.grant = fixture_id(3),
+                                                  .terms = {.extends = fixture_id(2),
+                                                            .subject = S(AGENT),
+                                                            .requested_via = S(GATEWAY),
+                                                            .duration_ms = 10000,
+                                                            .justification = S("longer")}}};
+    approval.approve.duration_ms = 10000;
+    give_token(store, 1, AGENT, AGENT);
+    fixture_must(store, drop_request(2), T0);
+    fixture_must(store, approval, T0);
+    task_refuses(store, extension, T0, LAPSE_FAILED_PRECONDITION, "has limited the grant's duration");
+    store_free(store);
+}
+
 static enum availability availability_in_task(const struct store *store, const char *subject, uint8_t token,
                                               const char *resource)
 {
