@@ -59,7 +59,7 @@ type Config struct {
 	// Program is required. It must be unique among the programs that use the agent, and must stay the same across
 	// restarts, because a restart confirms that the connections of the previous process are closed. Several processes
 	// in one network namespace can share it, if they also have the same Address. The further ones then register as
-	// PROGRAM.worker-2, PROGRAM.worker-3 and so on.
+	// PROGRAM.lapse-worker-2, PROGRAM.lapse-worker-3 and so on.
 	Program string
 
 	// Address is "http://HOST:PORT" or "unix:/PATH". The default is $LAPSE_AGENT, or else

@@ -77,14 +77,13 @@ func (a *Agent) Middleware(describe func(*http.Request) Request, options ...Opti
 				writeDenial(w, &DeniedError{Reason: "BAD_REQUEST"})
 				return
 			}
-			token := bearerToken(r)
 			if path, _, _ := strings.Cut(r.RequestURI, "?"); slices.Contains(public, path) {
-				r = copyRequest(r.Context(), r, token != "", upgrade == "h2c")
+				r = copyRequest(r.Context(), r, bearerToken(r) != "", upgrade == "h2c")
 				defer removeUploads(r, r.MultipartForm)
 				next.ServeHTTP(w, r)
 				return
 			}
-			request := describe(r)
+			request, token := describe(r), bearerToken(r)
 			request.addPeer(r.RemoteAddr, r.TLS)
 			if request.Subject == "" && request.Token == "" {
 				request.Token = token

@@ -4,7 +4,7 @@ package lapse
 //
 // A new run under a name confirms that the connections of the previous run are closed. A process therefore uses a name
 // only while it holds that name's lock, which the kernel releases when the process exits. The processes of a program
-// are named NAME, NAME.worker-2, NAME.worker-3 and so on. docs/reference/agent-protocol.md specifies the lock.
+// are named NAME, NAME.lapse-worker-2 and so on. docs/reference/agent-protocol.md specifies the lock.
 
 import (
 	"context"
@@ -52,7 +52,7 @@ func (a *Agent) reserveName() error {
 		if err != syscall.EADDRINUSE {
 			return fmt.Errorf("cannot lock the program name %q: %w", name, err)
 		}
-		if name = fmt.Sprintf("%s.worker-%d", a.config.Program, next); len(name) > maxProgramName {
+		if name = fmt.Sprintf("%s.lapse-worker-%d", a.config.Program, next); len(name) > maxProgramName {
 			return fmt.Errorf("another process has the program name, and the alternative %q exceeds %d characters; "+
 				"shorten Config.Program to run several processes", name, maxProgramName)
 		}

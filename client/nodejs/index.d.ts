@@ -5,7 +5,7 @@ export interface ConnectOptions {
   /**
    * The program's name. It must stay the same across restarts, because a restart confirms that the connections of the
    * previous process are closed. If other processes on this host use the name, this one registers under the first free
-   * name of `NAME.worker-2`, `NAME.worker-3` and so on. The name and that suffix may have 64 characters together.
+   * name of `NAME.lapse-worker-2` and so on. The name and that suffix may have 64 characters together.
    */
   program: string;
   /** `http://HOST:PORT` or `unix:/PATH`. The default is `$LAPSE_AGENT`, or else `unix:/run/lapse-agent/http.sock`. */

@@ -1,4 +1,4 @@
-// Gives each process of a program a name of its own: NAME, NAME.worker-2, NAME.worker-3 and so on.
+// Gives each process of a program a name of its own: NAME, NAME.lapse-worker-2, NAME.lapse-worker-3 and so on.
 //
 // A new run under a name confirms that the connections of the earlier run are closed. A process therefore uses a name
 // only while it holds the name's lock, which the kernel releases when the process exits.
@@ -37,7 +37,7 @@ async function tryLock(address, name) {
  */
 export async function reserveName(address, program) {
   for (let number = 1; ; number++) {
-    const name = number === 1 ? program : `${program}.worker-${number}`;
+    const name = number === 1 ? program : `${program}.lapse-worker-${number}`;
     const lock = await tryLock(address, name);
     if (lock) return { name, lock };
   }

@@ -138,7 +138,7 @@ components:
         version: { type: integer, const: 2 }
         workers:
           type: array
-          description: The other programs of the service, which are named NAME or NAME.worker-N.
+          description: The other programs of the service, which are named NAME or NAME.lapse-worker-N.
           items: { $ref: "#/components/schemas/ProgramName" }
     Keepalive:
       type: object
@@ -159,7 +159,7 @@ components:
         grant: { type: string }
     Warning:
       type: object
-      description: The access of these connections expires soon. Do not close or report them yet.
+      description: A keepalive that names connections whose access expires soon. Do not close or report them yet.
       required: [connections, expiring, deadline_ms, remaining_ms, grant]
       properties:
         connections: { type: array, maxItems: 0, items: { $ref: "#/components/schemas/ConnectionName" } }

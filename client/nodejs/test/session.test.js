@@ -226,13 +226,13 @@ test("close keeps the program's name until its sessions are closed", () =>
       await assert.rejects(agent.begin(access), UnavailableError);
       assert(isLocked(program));
       const second = await connect({ program });
-      assert(isLocked(`${program}.worker-2`));
+      assert(isLocked(`${program}.lapse-worker-2`));
       await second.close();
     } finally {
       session.close();
     }
     await closed;
-    assert(!isLocked(program) && !isLocked(`${program}.worker-2`));
+    assert(!isLocked(program) && !isLocked(`${program}.lapse-worker-2`));
     assert.equal(await revoke(), 0);
   }));
 

@@ -38,7 +38,7 @@ class Agent:
 
     Entering it registers the program, and retries until that succeeds. Exiting it terminates and reports all sessions.
     `program` must be unique at the agent and stable across restarts. If another process in this network namespace has
-    the name, this process registers as PROGRAM.worker-2, PROGRAM.worker-3 and so on.
+    the name, this process registers as PROGRAM.lapse-worker-2, PROGRAM.lapse-worker-3 and so on.
     `address` is "http://HOST:PORT" or "unix:/PATH". The default is $LAPSE_AGENT, or else the packaged agent's socket.
     In production, use a socket, because any local account can take a port while the agent is stopped.
     """

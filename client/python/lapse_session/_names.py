@@ -41,10 +41,10 @@ def try_lock(address: Address, name: str) -> socket.socket | None:
 
 
 def reserve(address: Address, program: str) -> tuple[str, socket.socket]:
-    """Returns the first free name of PROGRAM, PROGRAM.worker-2, PROGRAM.worker-3 and so on, and its lock."""
+    """Returns the first free name of PROGRAM, PROGRAM.lapse-worker-2 and so on, and its lock."""
     name, numbers = program, itertools.count(2)
     while (lock := try_lock(address, name)) is None:
-        name = f"{program}.worker-{next(numbers)}"
+        name = f"{program}.lapse-worker-{next(numbers)}"
     return name, lock
 
 

@@ -18,7 +18,7 @@ from tests.support.proxies import Process
 
 pytestmark = pytest.mark.no_sanitizer
 
-NAMES = ["http_proxy", *(f"http_proxy.worker-{n}" for n in range(2, 20))]
+NAMES = ["http_proxy", *(f"http_proxy.lapse-worker-{n}" for n in range(2, 20))]
 UPGRADE = b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
 
 

@@ -82,11 +82,11 @@ class Workers(unittest.TestCase):
 
     def test_each_worker_has_its_own_name_and_a_replacement_confirms_a_crash(self):
         self.start()
-        names = "reports", "reports.worker-2", "reports.worker-3"
+        names = "reports", "reports.lapse-worker-2", "reports.lapse-worker-3"
         self.assertEqual({self.find_holder(name) for name in names}, self.workers)
         grant = self.create_grant("dev1")
         revoked, bystanders = self.open_streams("dev1"), self.open_streams("dev2")
-        crashed = self.find_holder("reports.worker-2")
+        crashed = self.find_holder("reports.lapse-worker-2")
         self.kill(crashed, signal.SIGKILL)
         self.wait_for_workers(3, exited=[crashed])
         self.assertEqual(self.revoke(grant), 0)
@@ -118,7 +118,7 @@ class Workers(unittest.TestCase):
         self.open_streams("dev1")
         self.agent.stop(signal.SIGKILL)
         self.assertEqual([fetch(self.port, path)[0] for path in ("/healthz", "/")], [200, 503])
-        self.kill(self.find_holder("reports.worker-3"), signal.SIGHUP)
+        self.kill(self.find_holder("reports.lapse-worker-3"), signal.SIGHUP)
         self.agent.start()
         self.revoke(grant)
         self.wait_enforced(grant)

@@ -288,7 +288,7 @@ class ReferenceClient(AgentCase, unittest.IsolatedAsyncioTestCase):
             return worker, await asyncio.to_thread(worker.stdout.readline)
 
         (second, second_name), (third, third_name) = await start_worker(), await start_worker()
-        self.assertEqual([second_name, third_name], [f"{self.program}.worker-{n}\n" for n in (2, 3)])
+        self.assertEqual([second_name, third_name], [f"{self.program}.lapse-worker-{n}\n" for n in (2, 3)])
         for worker in second, third:
             worker.send_signal(signal.SIGSTOP)  # The third worker must not confirm the second one.
         second.kill()

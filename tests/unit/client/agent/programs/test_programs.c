@@ -244,8 +244,8 @@ Test(agent_programs, a_resumed_stream_has_the_latest_warning_of_each_connection_
 
 Test(agent_programs, the_first_event_names_the_other_workers_of_the_service)
 {
-    static const char *const names[] = {"proxy.worker-12", "proxy.worker-", "proxy.worker-2x", "proxy2",
-                                        "proxy2.worker-2"};
+    static const char *const names[] = {"proxy.lapse-worker-12", "proxy.lapse-worker-", "proxy.lapse-worker-2x",
+                                        "proxy2", "proxy2.lapse-worker-2"};
     char id[33];
     struct lapse_error error;
     stop_agent();
@@ -253,9 +253,9 @@ Test(agent_programs, the_first_event_names_the_other_workers_of_the_service)
         expect(lapse_is_ok(program_file_write(directory, names[i], &error)));
     start_agent();
     struct reader stream = open_stream("", id);
-    read_until(&stream, "\"workers\":[\"proxy.worker-12\"]}");
+    read_until(&stream, "\"workers\":[\"proxy.lapse-worker-12\"]}");
     struct reader other =
-        send_request("GET /v1/connections?version=2&program=proxy.worker-12 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        send_request("GET /v1/connections?version=2&program=proxy.lapse-worker-12 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     read_until(&other, "\"workers\":[\"proxy\"]}");
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
         program_file_remove(directory, names[i]);
