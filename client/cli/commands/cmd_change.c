@@ -299,7 +299,7 @@ static lapse_result drop_other_members(struct cli *cli, struct lapse_mutation *d
     const char *ids[LIMIT_BUNDLE_MEMBERS];
     struct lapse_end_args args = {.grant_id = done->grant.id, .reason = cli_text(cli, "reason"), .more_grant_ids = ids};
     bool has_live = false;
-    for (size_t i = 0; i < done->n_members && args.n_more_grant_ids < ARRAY_LEN(ids); i++) {
+    for (size_t i = 0; i < done->n_members && i < LIMIT_BUNDLE_MEMBERS; i++) {
         const struct lapse_grant *member = &done->members[i];
         has_live |= member->state == LAPSE_STATE_PENDING || member->state == LAPSE_STATE_APPROVED ||
                     member->state == LAPSE_STATE_ACTIVE;
