@@ -98,7 +98,7 @@ def test_a_refused_resource_is_named_and_nothing_is_requested(cluster):
     assert "host/web2: " in request(cluster, "--resource logs/a --resource host/web2 --action read", code=2)
     assert cluster.output("operator", "list", "--resource", "logs/a", "--output", "id") == ""
     assert "1 to 8 resources" in request(cluster, repeat("logs/", range(9)) + " --action read", code=64)
-    assert "%2C" in request(cluster, "--resource logs/a,logs/b --action read", code=64)
+    assert "%2C" in request(cluster, "--resource logs/a,logs/b --action read", code=1)
     assert "cannot match" in request(cluster, "--resource db/a --action read --resource db/b", code=64)
     with pytest.raises(grpc.RpcError, match="more"):
         more = [{"resource": f"logs/{i}"} for i in range(8)]

@@ -322,9 +322,9 @@ class DocumentsTest(unittest.TestCase):
         point = reader.point()
         reader.grant("dev1", "db/prod/orders", action="read")
         self.permitted(point, "user:dev1", "db/prod/orders", "read")
-        response = json.loads(
-            reader.shell("dev1", reader.take("curl").replace("127.0.0.1:7480", f"127.0.0.1:{point.port}"))
-        )
+        packaged = "--unix-socket /run/lapse-agent/http.sock http://localhost"
+        command = reader.take("curl").replace(packaged, f"http://127.0.0.1:{point.port}")
+        response = json.loads(reader.shell("dev1", command))
         shown = json.loads(documents.block(reader.path, '{"decision":true'))
         self.assertTrue(response["decision"])
         self.assertEqual(
