@@ -17,7 +17,6 @@
 #include "store/operations/apply_approve.h"
 #include "store/operations/apply_end.h"
 #include "store/operations/apply_request.h"
-#include "store/operations/command_validate.h"
 #include "store/operations/presenters.h"
 
 /* --- Errors ------------------------------------------------------------------------------------------------------- */
@@ -90,7 +89,9 @@ static lapse_result validate_member(const struct command *whole, const struct re
     if (grant_id_is_zero(terms->extends) != grant_id_is_zero(first->extends))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "a request cannot combine extensions with new resources; send two requests");
-    lapse_result result = command_validate(&member, error);
+    if (grant_id_is_zero(member.request.grant))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant ID is missing");
+    lapse_result result = request_validate(&member, error);
     if (lapse_is_ok(result) && admin_role_of_resource(terms->resource) != 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "a role cannot be requested together with other resources; request it separately");

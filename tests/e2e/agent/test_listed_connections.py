@@ -41,8 +41,11 @@ def list_ids(cluster, *flags, user="operator"):
 
 
 def wait_complete(site):
-    """Returns the IDs of the site's sessions, once the list has no omission."""
-    eventually("the list is complete", lambda: list_ids(site.cluster, "--point", site.name).returncode == 0, 0.1)
+    """Returns the IDs of the site's sessions, once the list has no omission at any node. A node without a stream of a
+    new agent learns of that agent later, from its peers."""
+    for node in site.cluster.nodes:
+        flags = "--point", site.name, "--endpoints", node.endpoint
+        eventually("the list is complete", lambda flags=flags: list_ids(site.cluster, *flags).returncode == 0, 0.1)
     return list_ids(site.cluster, "--point", site.name).stdout.split()
 
 
