@@ -28,6 +28,7 @@ OPTIONS = {
 OTHER_FIELDS = ["request_id", "justification", "extends"]
 EXEMPT_FIELDS = {
     "presenter": "only the MCP gateway sets it, for resources below mcp/",
+    "more": "each member is an ordinary grant at an enforcement point, and the simulator of the replicas draws bundles",
     "responsible": "it applies only to workloads, and only the store evaluates it",
 }
 

@@ -1,7 +1,11 @@
 """Tests that the reviewer of break-glass access can read its evidence in the console."""
 
+import pytest
+
 from tests.integrations.console.pages.case import Pages, write_policy
 from tests.support.harness import eventually
+
+pytestmark = pytest.mark.external
 
 POLICY = {
     "policy": "night",
