@@ -40,7 +40,7 @@ class ReviewEvidence(Pages):
         cluster.output("operator", "lock", "subject", "user:dev1", "--reason", "laptop stolen")
         cluster.output("operator", "unlock", "subject:user:dev1", "--reason", "laptop found")
         oncall = self.visitor(cluster, "oncall")
-        oncall.go(f"request/{grant.id}")
+        oncall.go("waiting")
         oncall.sees("had break-glass access to")
         oncall.browser.execute_script("arguments[0].click()", oncall.finds("Evidence", selector="dd a"))
         self.shows_document(oncall, grant.id, "orders are lost", "Access started")
