@@ -91,15 +91,15 @@ export const EndedNote = ({ grant, children }) => html`
     ${' '}(${STATES[grant.state].toLowerCase()}). ${children}</p>`;
 
 /**
- * Warns that an extension does not continue the sessions of a bearer token, which is valid only for its own grant.
+ * Warns that a bearer token opens new sessions only under its own grant.
  * @param {{grant: Grant}} props
  */
 export const TokenDeadline = ({ grant }) =>
   grant.token_sha256 &&
   html`
-  <p class="unusual"><b>Sessions that use ${isOwn(grant) ? 'your' : 'the'} existing password or token still end at
+  <p class="unusual"><b>${isOwn(grant) ? 'Your' : 'The'} existing password or token opens new sessions only until
     ${' '}${moment(Math.min(grant.deadline_ms, grant.token_until_ms ?? Infinity))}.</b>
-    ${' '}To continue under the extension, connect again with a new one.</p>`;
+    ${' '}Open sessions can continue under the extension. Create a new one for later connections.</p>`;
 
 // --- Extending -------------------------------------------------------------------------------------------------------
 
