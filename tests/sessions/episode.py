@@ -363,6 +363,8 @@ class Episode:
             usable = [each for each in self.connections if each.is_usable()]
             connection = choose(usable) if usable and self.chance(0.4) else self.connect(grant)
         point, action = connection.point, choose(grant.actions if self.chance(0.95) else ["read", "write"])
+        if kind == "upload":  # nginx would read the endless body of a GET request before it sends a denial.
+            action = "write"
         kinds = ["short", "short", "download", "download", "download", "unread"] + ["upload"] * 4 * (action == "write")
         has_token = grant.token and point.passes_tokens and (name or self.chance(0.6))
         if has_token and not name:
